@@ -231,9 +231,9 @@ class Automation:
         """Start a run; where the function allows none, the event is only counted, as it always was."""
         reply = await self._readers.run(lambda: self.job_runs.start(event))
         if reply is None:
-            why = f"{event.function} allows no Jobs: add `jobs: {{}}` to its specification"
+            why = f"Jobs are not enabled for {event.function}: add `jobs: {{}}` to its spec"
             return replace(
-                replies.acknowledged("job.start"), message=f"job.start was seen, and no more: {why}"
+                replies.acknowledged("job.start"), message=f"job.start was acknowledged but not run: {why}"
             )
         self.periodic_tasks.begin()
         self.periodic_tasks.trigger(RUNS)
@@ -303,7 +303,7 @@ class Automation:
             await self.foreign_events.take_answer(call, answer)
         except PlatformError as error:
             name = call.function.name
-            why = f"the events of its answer started nobody: {error.message}"
+            why = f"the events that the function returned were not delivered: {error.message}"
             await self._keep_failed_call(call, withheld(call, name, why, self.parts.system.now()))
 
     async def _keep_failed_call(self, call: Invocation, answer: FunctionAnswer) -> None:
@@ -408,7 +408,8 @@ class Automation:
         """Calls of functions in the last hour. Raises DependencyUnavailable if calls are not counted."""
         if self._calls is None:
             raise DependencyUnavailable(
-                "the environment names no Prometheus that counts calls (functionPrometheusUri)"
+                "no Prometheus is configured for invocation metrics; set functionPrometheusUri in the "
+                "environment's stack"
             )
         return self._calls
 
@@ -450,5 +451,5 @@ class Automation:
 
         settings, stacks = self.parts.settings, self.parts.stacks
         records.rewrite(
-            stacks, settings, stack, without_events, lambda _: "its events are sent", self.parts.system
+            stacks, settings, stack, without_events, lambda _: "lifecycle events sent", self.parts.system
         )

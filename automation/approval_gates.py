@@ -61,7 +61,7 @@ class ApprovalGates:
             "kl_plan_id": parked.plan_id,
             "kl_gates": ",".join(parked.rules),
         }
-        _LOG.info("a plan at a gate was %s", outcome, extra=extra)
+        _LOG.info("plan at an approval gate was %s", outcome, extra=extra)
 
 
 def _outcome(parked: PendingApproval, state: FunctionState, event: Event | None) -> str:

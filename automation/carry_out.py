@@ -251,7 +251,7 @@ def _with_pod_events(event: BuildFailed, parts: Parts) -> BuildFailed:
         return replace(event, pod_events=parts.builds.pod_events(event.pod_name))
     except PlatformError as error:
         about = {"kl_event_id": event.meta.id, "kl_function": str(event.function)}
-        _LOG.info("a result is not complete", extra={**about, "kl_error": error.message})
+        _LOG.info("failed to add pod events to a build result", extra={**about, "kl_error": error.message})
         return event
 
 
@@ -265,21 +265,21 @@ def _require_readers(event: FunctionDeploy, parts: Parts) -> None:
 def _refuse_beside_earlier(what: str, port: str, meta: EventMeta, parts: Parts) -> None:
     if not meta.dry_run and (pod := parts.services.earlier_replica(port)):
         raise ReplicaOutdated(
-            f"{what}: the service's pod {pod} is of an earlier release, which cannot read it; "
-            "send this again when the upgrade has ended"
+            f"{what}: control plane pod {pod} runs an earlier release that does not support this setting; "
+            "retry after the upgrade has finished"
         )
 
 
 def _with_image(event: FunctionRollback, state: FunctionState, parts: Parts) -> FunctionRollback | BuildStart:
     """Return a rollback; if its image is gone, a build of the code that ran then."""
     if state.removed and state.deleted_at and _lacks(state.removed.deployment.image, parts):
-        raise InvalidEvent(f"{state.function} is deleted, and its image is gone: deploy it again")
+        raise InvalidEvent(f"{state.function} was deleted and its image no longer exists: deploy it again")
     if state.deployment is None:
         return event
     with contextlib.suppress(InvalidEvent):  # refusing a rollback is left to the decision
         target = revisions.target_of(state, event)
         if target.content_hash and target.image != state.deployment.image and _lacks(target.image, parts):
-            reason = event.reason or f"the image of revision {target.number} is gone"
+            reason = event.reason or f"the image of revision {target.number} no longer exists"
             return BuildStart.again(event.meta, event.function, target.number, reason)
     return event
 
@@ -325,7 +325,7 @@ def _as_pushed(
     if found is None:  # the local platform has no registry
         return (state if parts.settings.environment == "local" else replace(state, approved="")), event
     if not found.digest:
-        raise DependencyUnavailable(f"the registry has no image {build.image} yet; send the result again")
+        raise DependencyUnavailable(f"image {build.image} is not in the registry yet; resend the result")
     size = found.image_bytes or event.image_bytes
     return state, replace(event, image_digest=found.digest, image_bytes=size)
 
@@ -368,7 +368,7 @@ def _placed(
             return (reused_images.by_service(state), commands), pushed
         except (NotReplaceable, PlatformError) as error:
             extra = {"kl_function": str(state.function), "kl_error": str(error)}
-            _LOG.warning("an image could not be reused, and is built", extra=extra)
+            _LOG.warning("cannot reuse an image; falling back to a full build", extra=extra)
             assert request.build
             full = replace(request.build, in_full=True, unfit=isinstance(error, NotReplaceable))
             request = replace(request, build=full)
@@ -419,7 +419,7 @@ def _carried_out(commands: Sequence[Command], change: _Change, parts: Parts) -> 
             elif isinstance(command, RemoveStack):
                 parts.stacks.remove(change.record.stack, expect=change.record.version)
             elif isinstance(command, StoreContext):
-                assert change.context, "a context is stored after it was made"
+                assert change.context, "a build context must be prepared before it is stored"
                 parts.images.make_ready()
                 parts.store.put_context(command.key, change.context.archive)
             elif command.key:
@@ -459,7 +459,7 @@ def _close_address_first(change: _Change, message: str, parts: Parts) -> str:
         return record.version
     stays_public = change.state.configuration.public is not None
     recorded = outputs(record.state if stays_public else access.made_private(record.state), settings)
-    said = {"expect": record.version, "message": f"{message}; the public address is closed first"}
+    said = {"expect": record.version, "message": f"{message}; removing the public address first"}
     return parts.stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **said).version
 
 

@@ -151,7 +151,7 @@ class Ingress:
             await self._link.publish(amqp(message), self._exchange, key, mandatory=False)
         except FAILURES as error:
             await self._link.drop()
-            raise DependencyUnavailable("RabbitMQ did not take the event; send it again") from error
+            raise DependencyUnavailable("RabbitMQ did not accept the event; resend it") from error
 
     async def close(self) -> None:
         """Close the connection."""
@@ -309,7 +309,7 @@ class Dispatcher:
                 await self._serve(grace_seconds)
                 wait = self._route.first_wait_seconds
             except FAILURES as error:
-                logger.warning("RabbitMQ is out of reach: %s", repr(error))
+                logger.warning("RabbitMQ is unreachable: %s", repr(error))
                 await self._pause(wait)
                 wait = min(2 * wait, LONGEST_WAIT_SECONDS)
         await self._letters.close()
@@ -330,7 +330,7 @@ class Dispatcher:
             await channel.set_qos(prefetch_count=self._route.prefetch)
             queue = await channel.get_queue(self._route.queue, ensure=True)
             tag = await queue.consume(self._take)
-            logger.info("taking events from %s", self._route.queue)
+            logger.info("consuming events from %s", self._route.queue)
             self.consuming = True
             waits = [asyncio.create_task(event.wait()) for event in (closed, self._ending)]
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
@@ -339,7 +339,7 @@ class Dispatcher:
                 task.cancel()
             if closed.is_set():
                 await self._stop_deliveries(0)
-                logger.warning("RabbitMQ sends no more events of %s: connecting anew", self._route.queue)
+                logger.warning("RabbitMQ stopped delivering events from %s; reconnecting", self._route.queue)
                 return
             await queue.cancel(tag)
             await self._stop_deliveries(grace_seconds)
@@ -358,7 +358,7 @@ class Dispatcher:
         try:
             await self._deliver(incoming, message_of(incoming))
         except* FAILURES as errors:
-            logger.warning("an event is not acknowledged, and comes again: %s", repr(errors.exceptions[0]))
+            logger.warning("event not acknowledged; it will be redelivered: %s", repr(errors.exceptions[0]))
         finally:
             self._under_way.discard(task)
 
@@ -381,7 +381,7 @@ class Dispatcher:
             letter = await self._letter(message, destination, answer)
             await self._patiently(
                 lambda: self._letters.put(letter),
-                lambda why: logger.warning("a dead letter cannot be kept yet: %s", why),
+                lambda why: logger.warning("failed to store a dead letter; will retry: %s", why),
             )
         outcome = DELIVERED if is_taken else DEAD
         self._counts.count_delivery(destination.receiver, outcome, self._system.monotonic() - began)
@@ -412,7 +412,9 @@ class Dispatcher:
         except urllib3.exceptions.HTTPError as error:
             return SubscriberResponse(0, {}, str(error).encode())
         except ValueError as error:  # AMQP allows attributes that HTTP does not
-            return SubscriberResponse(_UNSENDABLE, {}, f"HTTP cannot carry the event: {error}".encode())
+            return SubscriberResponse(
+                _UNSENDABLE, {}, f"cannot encode the event as an HTTP request: {error}".encode()
+            )
         headers = {name.lower(): value for name, value in answered.headers.items()}
         return SubscriberResponse(answered.status, headers, answered.data)
 
@@ -428,7 +430,7 @@ class Dispatcher:
                 await self._replies.publish(amqp(replied), exchange, key, mandatory=False)
                 return
             except FAILURES as error:
-                logger.warning("a reply cannot be published yet: %s", repr(error))
+                logger.warning("failed to publish a reply; will retry: %s", repr(error))
                 await self._replies.drop()
                 await asyncio.sleep(wait)
 
@@ -451,7 +453,9 @@ class Dispatcher:
     async def _read(self, message: Message, function: Callable[..., _T], *given: Any) -> _T:
         """Return a function's result for a message, which may be long."""
         read = partial(long_messages.run, len(message.body), function, *given)
-        return await self._patiently(read, lambda why: logger.warning("an event cannot be read yet: %s", why))
+        return await self._patiently(
+            read, lambda why: logger.warning("failed to read an event; will retry: %s", why)
+        )
 
     async def _patiently(self, do: Callable[[], Awaitable[_T]], tell: Callable[[str], None]) -> _T:
         """Do something, again and again while a dependency is unavailable."""
@@ -461,7 +465,7 @@ class Dispatcher:
             except DependencyUnavailable as error:
                 tell(error.message)
                 await asyncio.sleep(wait)
-        raise AssertionError("the waits have no end")
+        raise AssertionError("unreachable: the retry delays are infinite")
 
     def _waits(self) -> Iterator[float]:
         """Yield the waits before further retries, without an end."""

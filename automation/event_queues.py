@@ -132,12 +132,12 @@ class EventQueues:
     def _refusal(self, third_party: str, *, is_copy: bool) -> PlatformError | None:
         """Take a place for an event or for a copy of one; else return why it cannot be accepted."""
         if self._closing:
-            return DependencyUnavailable("the service is shutting down; send the event again")
+            return DependencyUnavailable("the control plane is shutting down; resend the event")
         places = self._places_of_copies if is_copy else self._places
         if places.acquire(third_party):
             return None
         what = f"{places.taken(third_party)} {'repeated events' if is_copy else 'events'} of {third_party}"
-        return Saturated(f"{what} are waiting, which is the limit; send the event again later")
+        return Saturated(f"{what} are queued, which is the limit; retry later")
 
     def _queue(self, event: FunctionEvent) -> _QueuedEvent:
         loop, function = asyncio.get_running_loop(), event.function
@@ -166,7 +166,7 @@ class EventQueues:
         if self._drains:
             await asyncio.wait(self._drains, timeout=grace_seconds)
         for item in tuple(self._open):
-            item.fail(DependencyUnavailable("the service was shut down; send the event again"))
+            item.fail(DependencyUnavailable("the control plane was shut down; resend the event"))
         for task in self._drains:
             task.cancel()
         self._pool.shutdown(wait=False, cancel_futures=True)
@@ -190,7 +190,7 @@ class EventQueues:
         """Carry out one event; if it fails or decides nothing, queue those again that it was to supersede."""
         batch, function = item.event.meta.batch, item.event.function
         if batch and batch.holds(function, item.event.meta.position):
-            said = f"another event of {function} in this batch was not carried out; send the batch again"
+            said = f"another event for {function} in this batch was not processed; resend the batch"
             item.fail(OutOfTurn(said))
             queue.extendleft(reversed(item.supersedes))
             return
@@ -224,7 +224,7 @@ class EventQueues:
         with self._tracer.span("wait in queue", parent=parent, began_ns=item.queued_ns):
             pass  # the wait has just ended
         try:
-            with self._tracer.span("carry out", parent=parent):
+            with self._tracer.span("process event", parent=parent):
                 return self._handle(event, superseded)
         except PlatformError:
             raise
@@ -232,7 +232,7 @@ class EventQueues:
             _LOG.exception(
                 "event failed", extra={"kl_event_id": event.meta.id, "kl_function": str(event.function)}
             )
-            raise DeployFailed("internal error; see the service's log") from error
+            raise DeployFailed("internal error; see the control plane's log") from error
 
 
 def _hold(deliveries: Iterable[EventMeta], function: FunctionId, error: PlatformError) -> None:

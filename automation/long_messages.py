@@ -48,7 +48,7 @@ def admit(size_bytes: int) -> None:
         and process.waiting_bytes
         and process.waiting_bytes + size_bytes > MAX_WAITING_BYTES
     ):
-        raise Saturated("too many long messages wait to be read; send this one again later")
+        raise Saturated("too many large messages are queued for parsing; retry later")
 
 
 async def run(
@@ -133,10 +133,10 @@ def _begin() -> None:
 def _end_with_parent() -> None:
     """End if the parent was killed. The pool would wait for its queue forever."""
     parent = multiprocessing.parent_process()
-    assert parent is not None, "this runs in a child"
+    assert parent is not None, "this function must run in a child process"
     parent.join()
     os._exit(0)
 
 
 def _lost() -> DependencyUnavailable:
-    return DependencyUnavailable("the process that reads long messages has ended; send the message again")
+    return DependencyUnavailable("the process that parses large messages exited; resend the message")

@@ -36,7 +36,7 @@ EVENTS: Final = "builds/parked-events/"
 """Folder of the pending plans' events, unchanged, by plan id. The lifecycle deletes them, too."""
 
 PLACE: Final = Syntax(
-    "the `continue` of the page before",
+    "the `continue` token of the previous page",
     lambda text: re.fullmatch(r"\d{8}T\d{6}Z(/[A-Za-z0-9._-]{1,63}){3}", text, re.ASCII) is not None,
 )
 
@@ -94,7 +94,7 @@ class PendingPlans:
             self._objects.put(FOLDER + _name(function, parked), b"", "application/octet-stream")
         except PlatformError as error:
             extra = {"kl_function": str(function), "kl_plan_id": parked.plan_id, "kl_error": error.message}
-            _LOG.warning("a plan that waits is not listed yet", extra=extra)
+            _LOG.warning("failed to index a pending plan", extra=extra)
 
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable."""
@@ -127,12 +127,10 @@ class PendingPlans:
         function = self.function_of(plan_id)
         for one in reversed(records.read(self._engine, function).state.handled) if function else ():
             if (one.fields.get("plan_id"), one.status) == (plan_id, SUPERSEDED):
-                return f"this change of {function} is void: a later one took its place; make it again"
+                return f"this change to {function} was superseded by a later one; resubmit it"
             if (one.fields.get("plan_id"), one.status) == (plan_id, REJECTED):
                 why = f": {one.reason}" if one.reason else ""
-                return (
-                    f"{one.fields.get('rejected_by', 'somebody')} has rejected this change of {function}{why}"
-                )
+                return f"{one.fields.get('rejected_by', 'someone')} rejected this change to {function}{why}"
         return ""
 
     def keep_event(self, plan_id: str, message: bytes) -> None:

@@ -112,13 +112,13 @@ class PeriodicTask:
         _run_errors.set(errors)
         try:
             count = self.run_once(ended)
-            _LOG.debug("a round ended", extra={"kl_rounds": self.name, "kl_count": count})
+            _LOG.debug("background task finished", extra={"kl_rounds": self.name, "kl_count": count})
         except PlatformError as error:
-            _LOG.warning("a round failed", extra={"kl_rounds": self.name, "kl_error": error.message})
+            _LOG.warning("background task failed", extra={"kl_rounds": self.name, "kl_error": error.message})
             errors.append(_summarize(error))
         except Exception as error:
             # A defect in one object must not stop the periodic tasks.
-            _LOG.exception("a round failed", extra={"kl_rounds": self.name})
+            _LOG.exception("background task failed", extra={"kl_rounds": self.name})
             errors.append(_summarize(error))
         self.health.record(self.name, errors[0] if errors else "", system.now())
 

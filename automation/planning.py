@@ -205,13 +205,13 @@ class Planned:
     def _trial(self) -> list[Line]:
         event, trial = self.request.event, self.before.trial
         if self.why_tests_end and self.request.differing_calls is not None:
-            text = f"replay tests can no longer judge the function: {self.why_tests_end}"
+            text = f"replay tests can no longer evaluate the function: {self.why_tests_end}"
             return [Line(about="calls", text=text, attention=True)]
         if isinstance(event, FunctionPromote) and event.trial and trial:
-            text = trial.verdict.text if trial.verdict else "its trial has not ended"
+            text = trial.verdict.text if trial.verdict else "the replay test has not finished"
             return [Line(about="calls", text=text, attention=self.plan.harmed > 0)]
         is_wanted = self.request.differing_calls is not None or getattr(event, "tries", False)
-        line = Line(about="calls", text="it is tried on past calls first")
+        line = Line(about="calls", text="a replay test runs before the rollout")
         return [line] if is_wanted and self.can_be_tried else []
 
     @cached_property
@@ -337,8 +337,8 @@ def _require_approval(found: Planned) -> None:
     assert meta.plan_id
     if not found.approves(meta):
         raise PlanOutdated(
-            f"{meta.plan_id} is not what this event would change by now, that is {found.plan_id}; "
-            "send the event with dryrun to see it, and approve what you see"
+            f"{meta.plan_id} is outdated: the current plan for this event is {found.plan_id}; send the "
+            "event with dryrun to review the current plan, then approve it"
         )
     if meta.sender is None:
         return
@@ -362,7 +362,7 @@ def _parked(found: Planned, now: datetime.datetime) -> Decision:
     if parked is known:
         found.parts.plans.note(before.function, known)
         return before, (answer,)
-    message = f"{parked.type} {parked.id}: parked"
+    message = f"{parked.type} {parked.id}: pending approval"
     return replace(before, parked=parked), (ApplyStack(message=message, records=True), answer)
 
 
@@ -408,7 +408,7 @@ def _code_change(
         return None
     since = old.number if old else 0
     if old and not old.content_hash:
-        return CodeChange(since=since, unknown=f"revision {since} runs an image that was built elsewhere")
+        return CodeChange(since=since, unknown=f"revision {since} runs a prebuilt image")
 
     def read(one: Deployment) -> dict[str, Content]:
         if prepared and prepared.build.content_hash == one.content_hash:
@@ -416,7 +416,7 @@ def _code_change(
         try:
             found = kept_code.read_code(parts.store, parts.settings, after.function, one.content_hash)
         except SourceNotFound:
-            raise SourceNotFound(f"the code of revision {one.number} is kept no more") from None
+            raise SourceNotFound(f"the code of revision {one.number} is no longer stored") from None
         with kept_code.spooled(found) as context:
             return contents(context, one.handler)
 

@@ -347,7 +347,7 @@ class Destination:
 
         Raises NotReplaceable if it needs a build.
         """
-        raise NotReplaceable("no registry is known")
+        raise NotReplaceable("no registry is configured")
 
     def close(self) -> None:
         """Release connections; the destination cannot be used any more."""

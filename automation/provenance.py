@@ -100,7 +100,7 @@ def by_digest(kind: str, digest: str) -> str:
     """Return the folder of chains for the digest of an `image` or a `source`. Raises ValueError."""
     text = hex_of(digest)
     if text is None:
-        raise ValueError(f"{digest!r} is no SHA-256 digest")
+        raise ValueError(f"{digest!r} is not a SHA-256 digest")
     return f"{FOLDER}{kind}/{text}/"
 
 
@@ -221,10 +221,10 @@ def sealed(body: bytes, key_file: Path) -> bytes:
     try:
         key = load_pem_private_key(key_file.read_bytes(), password=None)
     except (OSError, ValueError, TypeError) as error:
-        raise DependencyUnavailable(f"{key_file} cannot be read as a PEM private key: {error}") from error
+        raise DependencyUnavailable(f"cannot read {key_file} as a PEM private key: {error}") from error
     if not isinstance(key, Ed25519PrivateKey):
         raise DependencyUnavailable(
-            f"{key_file} holds a key of another kind; make one by `openssl genpkey -algorithm ed25519`"
+            f"{key_file} is not an Ed25519 key; create one with `openssl genpkey -algorithm ed25519`"
         )
     signature = key.sign(pre_authentication(PAYLOAD_TYPE, body))
     hint = hashlib.sha256(key.public_key().public_bytes_raw()).hexdigest()  # for verifiers; it is not signed
@@ -263,7 +263,7 @@ def whole(log: ByteStream, system: System = REAL) -> bytes:
         while piece := log.read():
             body += piece
             if len(body) > MAX_BYTES or system.monotonic() > deadline:
-                raise ValueError(f"the scanner's log is longer than {MAX_BYTES} bytes, or comes too slowly")
+                raise ValueError(f"the scanner's log exceeds {MAX_BYTES} bytes or could not be read in time")
     finally:
         log.close()
     return bytes(body)
@@ -274,9 +274,9 @@ def checked_sbom(body: bytes) -> bytes:
     try:
         found = json.loads(body)
     except (ValueError, RecursionError) as error:
-        raise ValueError(f"the scanner's log is no JSON: {str(error)[:100]}") from error
+        raise ValueError(f"the scanner's log is not valid JSON: {str(error)[:100]}") from error
     if not isinstance(found, dict) or found.get("bomFormat") != "CycloneDX":
-        raise ValueError("the scanner's log is no SBOM in CycloneDX")
+        raise ValueError("the scanner's log is not a CycloneDX SBOM")
     return body
 
 
@@ -346,7 +346,7 @@ def _tried(what: str, state: FunctionState) -> Iterator[None]:
         yield
     except (PlatformError, ValueError) as error:
         extra = {"kl_what": what, "kl_function": str(state.function), "kl_error": str(error)}
-        _LOG.warning("something of a function's provenance is not kept", extra=extra)
+        _LOG.warning("failed to store provenance data", extra=extra)
 
 
 def _key(kind: str, build: Build | Entry) -> str:

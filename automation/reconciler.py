@@ -45,7 +45,7 @@ class Reconciler:
             if stack.mark and self._settled.get(stack.name) == stack.mark:
                 settled[stack.name] = stack.mark
                 continue
-            with Isolated("a function could not be reconciled", kl_stack=stack.name):
+            with Isolated("failed to reconcile a function", kl_stack=stack.name):
                 if version := self._check(stack):
                     behind[stack.name] = version
                 else:
@@ -83,7 +83,7 @@ class Reconciler:
         if state and needs_update:
             self._apply(state.function, Reconcile(), snapshot.version)
         elif needs_update:
-            message = "the objects of a first update that did not finish are deleted"
+            message = "deleted the objects of an unfinished first update"
             parts.stacks.up(stack.name, Program(), expect=snapshot.version, message=message)
 
     def _differs(self, state: FunctionState | None, snapshot: Snapshot) -> bool:

@@ -63,7 +63,7 @@ class FunctionTriggers:
     def require(self, function: FunctionId) -> None:
         """Raise DependencyUnavailable while a function's events must not be sent."""
         if found := self.held(function):
-            raise DependencyUnavailable(f"no events reach {function} yet: {found.why}")
+            raise DependencyUnavailable(f"events cannot be delivered to {function} yet: {found.why}")
 
     def require_subscriptions(self) -> None:
         """Raise DependencyUnavailable while the Broker would drop custom events."""
@@ -88,7 +88,7 @@ class FunctionTriggers:
             return self._read(name)
         except DependencyUnavailable:
             if name not in self._ready:
-                return Undelivered(f"the Trigger {name} cannot be read", is_cut_off=False)
+                return Undelivered(f"cannot read the Trigger {name}", is_cut_off=False)
             # A Trigger that was ready keeps delivering while the API server is unavailable.
             self._ready[name] = self._system.monotonic()
             return None
@@ -239,17 +239,17 @@ class RolloutObserver:
         if self._reached.get(uid) == number:
             return seen
         if why := self._unreached(service, name):
-            return replace(seen, ready=False, cut_off=True, message=f"it runs, but {why}")
+            return replace(seen, ready=False, cut_off=True, message=f"the function is running, but {why}")
         self._reached[uid] = number
         return seen
 
     def _unreached(self, service: Json, name: str) -> str:
         takes_others = ON in (service["metadata"].get("annotations") or {})
         if found := self._triggers.undelivered(FunctionId.labelled(service), takes_others=takes_others):
-            return f"no events reach it: {found.why}"
+            return f"it receives no events: {found.why}"
         # A stranger's program without the wrapper may do anything at this path.
         if (path := _health_path(service)) and (why := self._obstacle(name, path)):
-            return f"no request reaches it: {why}; kn-lambda env doctor looks for its gateway"
+            return f"it receives no requests: {why}; run kn-lambda env doctor to check the gateway"
         return ""
 
 
@@ -313,7 +313,7 @@ class RolloutWatcher:
     def _carry_on(self, service: Json, at: datetime.datetime) -> bool:
         function = FunctionId.labelled(service)
         self._rollouts.doubted.add(function)
-        with Isolated("a rollout cannot be carried on", kl_function=str(function)):
+        with Isolated("failed to advance a rollout", kl_function=str(function)):
             if (seen := self._rollouts.seen(service)) is None:
                 return False
             if seen.ready:
@@ -339,7 +339,7 @@ class RolloutWatcher:
             calls = self._counts.calls(seen.revision)
         except PlatformError as error:
             extra = {"kl_revision": seen.revision, "kl_error": error.message}
-            _LOG.warning("a revision's calls are not known", extra=extra)
+            _LOG.warning("failed to read the invocation metrics of a revision", extra=extra)
             return seen
         return replace(seen, calls=calls.total, failed_calls=calls.failed)
 

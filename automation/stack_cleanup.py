@@ -84,7 +84,7 @@ class StackCleanup:
         return sum(self._tried(one.stack, partial(expire, one)) for one in functions if not ended())
 
     def _tried(self, stack: str, change: Callable[[], bool]) -> bool:
-        with Isolated("stack not swept", kl_stack=stack):
+        with Isolated("failed to clean up a stack", kl_stack=stack):
             return change()
         return False
 
@@ -112,7 +112,7 @@ class StackCleanup:
         if report := lost(state, now, jobs):
             parts.builds.report(report)
             _LOG.warning(
-                "a build that nobody had reported is reported", extra={"kl_function": str(state.function)}
+                "reported the result of an unreported build", extra={"kl_function": str(state.function)}
             )
             return True
         # A function's last events are sent before its stack is removed.

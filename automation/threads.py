@@ -98,7 +98,7 @@ READERS: Final = 4
 MAX_WAITING: Final = 64
 """Most running and waiting calls of one third party; further ones are refused."""
 
-_ENDING: Final = "the service is shutting down; ask again"
+_ENDING: Final = "the control plane is shutting down; retry the request"
 _T = TypeVar("_T")
 
 
@@ -113,7 +113,7 @@ class BoundedExecutor:
         self,
         threads: int = READERS,
         limit: int = MAX_WAITING,
-        what: str = "questions are being answered",
+        what: str = "read requests are in progress",
         system: System = REAL,
     ) -> None:
         self._pool = system.executor(threads, "reader")
@@ -126,7 +126,7 @@ class BoundedExecutor:
         """Return the call's result. Raises Saturated if too many calls wait, and any error of the call."""
         if not self._places.acquire(third_party):
             count = self._places.taken(third_party)
-            raise Saturated(f"{count} {self._what}, which is the limit; ask again later")
+            raise Saturated(f"{count} {self._what}, which is the limit; retry later")
         try:
             future = self._pool.submit(call)
         except RuntimeError as error:

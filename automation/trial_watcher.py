@@ -16,6 +16,7 @@ from urllib.parse import quote, unquote
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import pods
+from automation.functions.error_texts import NOT_MADE
 from automation.functions.program import keeping_of, trial_job_name
 from automation.functions.state import FunctionState, TrialEnded
 from automation.functions.texts import subject_of
@@ -68,7 +69,7 @@ class TrialWatcher:
         )
         self._is_busy = bool(jobs)
         for job in jobs[:AT_ONCE]:
-            with Isolated("a trial does not go on", kl_job=job["metadata"]["name"]):
+            with Isolated("failed to advance a replay test", kl_job=job["metadata"]["name"]):
                 if not ended():
                     self._step(job)
         return len(jobs)
@@ -94,8 +95,8 @@ class TrialWatcher:
         except PlatformError:
             raise
         except Exception as error:
-            _LOG.exception("a replay test cannot be evaluated", extra={"kl_function": str(state.function)})
-            return Verdict(failure=f"the trial could not be made: {type(error).__name__}")
+            _LOG.exception("failed to evaluate a replay test", extra={"kl_function": str(state.function)})
+            return Verdict(failure=f"{NOT_MADE}{type(error).__name__}")
 
     def _begin(self, job: Json, state: FunctionState) -> Verdict | None:
         """Let a Job begin with its calls; return the verdict if there are none."""
@@ -103,7 +104,9 @@ class TrialWatcher:
         if not whole:
             is_off = keeping_of(state.deployment, self._parts.settings).off
             return Verdict(
-                unjudged="its calls are not kept" if is_off else "no past call is kept with its event"
+                unjudged="invocation history is disabled"
+                if is_off
+                else "no recorded invocation includes its event"
             )
         chosen = [as_request(one, state.function) for one in reversed(odd_first(whole, TRIED_CALLS))]
         while len(packed := gzip.compress(json.dumps(chosen).encode(), mtime=0)) > _MOST_BYTES:
@@ -118,7 +121,9 @@ class TrialWatcher:
         pod = self._cluster.pod(name) or {}
         guard, old, new, caller = (pods.status_of_container(pod, each) for each in (GUARD, OLD, NEW, CALLER))
         if why := pods.start_failure(old):
-            return Verdict(unjudged=f"the running code does not start without network and Secrets: {why}")
+            return Verdict(
+                unjudged=f"the current code does not start without network access and Secrets: {why}"
+            )
         if old.get("ready") and (why := pods.start_failure(new)):
             return Verdict(failure=f"the new code does not start: {why}")
         if pods.last_termination(caller).get("exitCode") == 0:
@@ -130,18 +135,18 @@ class TrialWatcher:
         if not why and self._is_overdue(job["status"].get("startTime")):
             why = pods.waits(pod) or pods.obstacle(pod["status"]) if pod else self._cluster.refusal(name)
         if not why and pods.job_end(job):
-            why = f"it has not ended within {manifests.DEADLINE_SECONDS // 60} minutes"
-        return Verdict(failure=summarize_failure(f"the trial could not be made: {why}")) if why else None
+            why = f"it did not finish within {manifests.DEADLINE_SECONDS // 60} minutes"
+        return Verdict(failure=summarize_failure(f"{NOT_MADE}{why}")) if why else None
 
     def _reported(self, report: Json | None, state: FunctionState) -> Verdict:
         """Keep what `monitor.trial.caller` has found, and return its verdict."""
         assert state.trial is not None
         if report is None:
-            return Verdict(failure="the trial could not be made: its report is lost")
+            return Verdict(failure=f"{NOT_MADE}its report is missing")
         if silent := report.get("silent"):
             if silent == NEW:
-                return Verdict(failure="the new code does not start: it does not listen")
-            return Verdict(unjudged="the running code does not start without network and Secrets")
+                return Verdict(failure="the new code does not start: it does not listen on its port")
+            return Verdict(unjudged="the current code does not start without network access and Secrets")
         found: Sequence[dict[str, Any]] = report["calls"]
         for one in found:
             del one["is_doubted"]

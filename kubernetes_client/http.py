@@ -66,7 +66,7 @@ class _Reader:
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
-            raise BrokenAnswer(f"the answer is no HTTP: {error}") from error
+            raise BrokenAnswer(f"the response is not valid HTTP: {error}") from error
 
     def on_header(self, name: bytes, value: bytes) -> None:
         """Store one header."""
@@ -89,7 +89,7 @@ class _Reader:
 
     def _close(self) -> None:
         if not self._in_body or not self._headers.keys().isdisjoint(_FRAMING):
-            raise BrokenAnswer("the connection was closed before the answer was complete")
+            raise BrokenAnswer("the connection was closed before the response was complete")
         self._finish(reusable=False)
 
     def _finish(self, *, reusable: bool) -> None:
@@ -152,7 +152,7 @@ class Connections:
         if body is not None:
             pairs.append(("Content-Length", str(len(body))))
         if not "".join(value for _, value in pairs).isprintable():
-            raise InvalidHeader("a header of the request holds a line break or another control character")
+            raise InvalidHeader("a request header contains a line break or another control character")
         lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in pairs)]
         return "\r\n".join((*lines, "\r\n")).encode("latin-1") + (body or b"")
 

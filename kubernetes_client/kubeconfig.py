@@ -52,7 +52,8 @@ class Source:
         documents = [text for text in map(_text, self.paths()) if text is not None]
         if self.kubeconfig and not documents:
             raise ConfigError(
-                f"kubeconfig {self.kubeconfig!r} is neither a file nor a kubeconfig; give a path or a text"
+                f"kubeconfig {self.kubeconfig!r} is neither a file nor a valid kubeconfig; specify a path "
+                "or the contents of a kubeconfig"
             )
         return "\n---\n".join(documents)
 
@@ -111,8 +112,9 @@ def connect(source: Source) -> Connection:
     if "KUBERNETES_SERVICE_HOST" in os.environ:
         return replace(_in_cluster(), timeout_seconds=source.timeout_seconds)
     raise ConfigError(
-        "no Kubernetes cluster is configured: there is no kubeconfig in the provider's configuration, in "
-        "$KUBECONFIG or in ~/.kube/config, and this is no pod; set kubernetes:kubeconfig"
+        "no Kubernetes cluster is configured: no kubeconfig was found in the provider configuration, "
+        "$KUBECONFIG or ~/.kube/config, and this process is not running in a pod; set "
+        "kubernetes:kubeconfig"
     )
 
 
@@ -185,7 +187,7 @@ def _from_kubeconfig(source: Source) -> Connection:
         acting_as = impersonation(user)
     # The package reads the files itself, in the system's encoding.
     except (ConfigException, YAMLError, ValueError) as error:
-        raise ConfigError(f"the kubeconfig cannot be used: {error}") from error
+        raise ConfigError(f"invalid kubeconfig: {error}") from error
     return replace(_connection(configuration, namespace), proxy=proxy, impersonation=acting_as)
 
 
@@ -193,7 +195,9 @@ def _require_served(user: Mapping[str, Any]) -> None:
     """Raise ValueError for an auth provider that the package would silently ignore."""
     provider = (user.get("auth-provider") or {}).get("name")
     if provider not in (None, "gcp", "oidc"):
-        raise ValueError(f"auth-provider {provider!r} is not served; kubectl has an exec plugin in its place")
+        raise ValueError(
+            f"auth-provider {provider!r} is not supported; use the exec plugin that replaces it in kubectl"
+        )
 
 
 def _connection(configuration: Any, namespace: str) -> Connection:
@@ -265,7 +269,7 @@ def impersonation(user: Mapping[str, Any]) -> Headers:
     """
     headers = tuple(_headers(user))
     if headers and not user.get("as"):
-        raise ValueError("a user that acts with another's uid, groups or extra fields needs `as` too")
+        raise ValueError("impersonating a uid, groups or extra fields also requires `as`")
     return headers
 
 

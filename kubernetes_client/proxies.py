@@ -20,8 +20,8 @@ def proxy_for(url: str, given: str | None) -> str | None:
         return None
     if proxy and urlsplit(proxy).scheme not in ("http", "https"):
         raise ValueError(
-            f"its way leads through the proxy {_without_password(proxy)}, and only http:// and https:// are "
-            "served: name one of these, or let `kubectl proxy` go there and name its address as the server"
+            f"the proxy {_without_password(proxy)} is not supported; use an http:// or https:// proxy, or "
+            "run `kubectl proxy` and use its address as the server"
         )
     return proxy or None
 

@@ -46,7 +46,7 @@ class Retries:
         if isinstance(error, NewConnectionError):
             if time.monotonic() > answered_at + AWAY_SECONDS:
                 return False
-            progress.report("the API server takes no connections; trying again")
+            progress.report("the API server is not accepting connections; retrying")
             time.sleep(_REFUSED_PAUSE)
             return True
         repeated, self._broken = self._broken, True
@@ -58,7 +58,7 @@ class Retries:
         if seconds is None or time.monotonic() + seconds > self._deadline:
             return False
         if why:
-            progress.report(f"trying again: {why}")
+            progress.report(f"retrying: {why}")
         time.sleep(seconds)
         self._attempt += 1
         self._broken = False

@@ -91,10 +91,10 @@ def admitted(event: Event, sender: Sender | None, *, again: bool = False) -> Eve
     may = {READ: True, OPERATE: sender.operates, DEPLOY: sender.deploys, APPROVE: sender.approves}[right]
     approves = sender.approves and event.meta.plan_id is not None and isinstance(event, FunctionEvent)
     if not (may or approves):
-        rest = "; what it may send is events with a planid" if sender.approves else ""
+        rest = "; it may only send events with a planid" if sender.approves else ""
         if isinstance(event, BuildStart) and event.retry and sender.operates:
-            rest = " if it has more than ids, `reason` and `force`"
-        raise AccessDenied(f"this token has no right to {right}, which this {event.meta.type} takes{rest}")
+            rest = " when it has fields other than IDs, `reason` and `force`"
+        raise AccessDenied(f"this token lacks the {right} permission, which {event.meta.type} requires{rest}")
     return replace(event, meta=replace(event.meta, sender=replace(sender, deploys=may)))
 
 

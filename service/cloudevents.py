@@ -49,7 +49,7 @@ _ALLOWED_TYPES: Final = f"application/json with Ce-* headers, {STRUCTURED}, or {
 _SEND: Final = "send it as a Ce-* header, or inside a structured event"
 _ALLOWED: Final = {
     "specversion": "1.0",
-    "time": "RFC 3339 with a time zone, such as 2026-01-31T12:00:00Z",
+    "time": "an RFC 3339 timestamp with a time zone, such as 2026-01-31T12:00:00Z",
     "dataschema": "a URI",
     "datacontenttype": "application/json",
 }
@@ -120,7 +120,7 @@ def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Receiv
     with _noting(problems, "body"):
         documents = strict_json.loads(body)
         if not isinstance(documents, list) or len(documents) > MAX_BATCH:
-            raise InvalidJson(f"a batch is a JSON list of at most {MAX_BATCH} structured events")
+            raise InvalidJson(f"a batch must be a JSON array of at most {MAX_BATCH} structured events")
     if problems:
         raise refusal(problems)
     return [_of_batch(document) for document in documents]
@@ -143,7 +143,7 @@ def _binary(headers: Mapping[str, str], data: Any) -> Received:
 def _structured(document: Any, mode: Mode) -> Received:
     """Return the event of a JSON document. Raises InvalidJson or CloudEventValidationError."""
     if not isinstance(document, dict):
-        raise InvalidJson("a structured event is a JSON object")
+        raise InvalidJson("a structured event must be a JSON object")
     payload = _payload(document)
     attributes = {name: value for name, value in document.items() if value is not None}
     _check_values(attributes)
@@ -226,11 +226,11 @@ def _payload(document: dict[str, Any]) -> Any:
     if encoded is None:
         return data
     if data is not None:
-        raise InvalidJson("data and data_base64 exclude each other; send one of them")
+        raise InvalidJson("data and data_base64 are mutually exclusive; send only one of them")
     try:
         return strict_json.loads(base64.b64decode(encoded, validate=True))
     except (binascii.Error, TypeError, ValueError) as error:
-        raise InvalidJson(f"data_base64 holds no JSON: {error}") from None
+        raise InvalidJson(f"data_base64 does not contain valid JSON: {error}") from None
 
 
 def _is_json(content_type: str) -> bool:
@@ -253,9 +253,10 @@ def _problem(name: str, reason: str) -> str:
     if name in _ALLOWED:
         return f"{name}: not valid; allowed: {_ALLOWED[name]}"
     if name in (*REQUIRED, "subject"):
-        return f"{name}: empty or not a text; {_SEND}"
+        return f"{name}: must be a non-empty string; {_SEND}"
     return (
-        f"{name[:80]!a}: not valid; allowed: names of lower-case letters and digits, texts, numbers, booleans"
+        f"{name[:80]!a}: not valid; allowed: names of lower-case letters and digits, with string, number "
+        "or boolean values"
     )
 
 

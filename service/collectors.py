@@ -41,44 +41,47 @@ class Scraped(Collector):
 
 def of_outbox(numbers: OutboxStats) -> Iterable[Metric]:
     """Yield the outbox's metrics; every series of the counter exists from the start."""
-    text = "Attempts to send an event, by outcome: sent, failed (will be repeated), refused (given up)."
+    text = "Attempts to send an event, by outcome: sent, failed (will be retried), refused (dropped)."
     sent = CounterMetricFamily("knative_lambda_outbox_events", text, labels=("kind", "outcome"))
     for kind in EventKind:
         for outcome in OUTCOMES:
             sent.add_metric((kind.value, outcome), numbers.counts.get((kind.value, outcome), 0))
     age = max(0.0, time.time() - numbers.oldest.timestamp()) if numbers.oldest else 0.0
     yield sent
-    yield _gauge("outbox_functions", "Functions with events that could not be sent yet.", numbers.waiting)
-    yield _gauge("outbox_age_seconds", "Age of the oldest event among them.", age)
+    yield _gauge("outbox_functions", "Functions with unsent events in their outbox.", numbers.waiting)
+    yield _gauge("outbox_age_seconds", "Age of the oldest unsent event.", age)
 
 
 def of_durable_runs(numbers: Numbers) -> Iterable[Metric]:
     """Yield the metrics of durable runs."""
-    text = "Runs of durable functions, by outcome: begun, succeeded, failed, timed_out, stopped."
+    text = "Durable runs, by outcome: begun, succeeded, failed, timed_out, stopped."
     yield _by_outcome("knative_lambda_durable_runs", text, numbers.outcomes)
-    text = "Runs that were to go on a minute ago or earlier, and have not."
+    text = "Durable runs that were due to resume at least a minute ago and have not resumed."
     yield _gauge("durable_overdue_runs", text, numbers.overdue)
-    text = "1: the storage lets several writers create the same object, so that runs may lose steps."
+    text = "1 if the storage lets several writers create the same object, so that runs can lose steps."
     yield _gauge("durable_storage_unsafe", text, numbers.is_storage_unsafe)
 
 
 def of_gates(counts: Mapping[str, int]) -> Iterable[Metric]:
     """Yield the number of plans that needed approval."""
-    text = "Plans that tripped a gate, by outcome: parked, approved, expired, rejected."
+    text = (
+        "Plans that matched an approval gate, by outcome: parked (pending approval), approved, "
+        "expired, rejected."
+    )
     yield _by_outcome("knative_lambda_gated_plans", text, counts)
 
 
 def of_drift(counts: Mapping[str, int]) -> Iterable[Metric]:
     """Yield the number of drift checks."""
-    text = "Drift checks of functions, by outcome: clean, drifted, healed (after drifted), failed."
+    text = "Function drift checks, by outcome: clean, drifted, healed (repaired after drifted), failed."
     yield _by_outcome("knative_lambda_drift_checks", text, counts)
 
 
 def of_periodic_tasks(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
     """Yield the failures of this replica's background tasks; every task has its series from the start."""
-    text = "Runs of a background task that failed, entirely or for some objects."
+    text = "Background task runs that failed, entirely or for some objects."
     runs = CounterMetricFamily("knative_lambda_background_task_failures", text, labels=("task",))
-    text = "1: the last runs of a background task have all failed, three at least, for a minute or more."
+    text = "1 if a background task has failed at least three times in a row, for at least a minute."
     failing = GaugeMetricFamily("knative_lambda_background_task_failing", text, labels=("task",))
     for task in tasks:
         runs.add_metric((task.name,), task.health.failed_runs)
@@ -89,10 +92,14 @@ def of_periodic_tasks(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
 
 def of_troubles(found: Troubles) -> Iterable[Metric]:
     """Yield the metrics that name functions in trouble. Others have no series."""
-    yield _named("failed_calls", "Calls that failed in the last ten minutes.", found.failed_calls)
+    yield _named("failed_calls", "Invocations that failed in the last ten minutes.", found.failed_calls)
     for name, text, functions in (
-        ("broken_functions", "1: its revision does not start.", found.broken),
-        ("unknown_functions", "1: it is in the cluster, and not in the state.", found.unknown),
+        ("broken_functions", "1 if the function's revision fails to start.", found.broken),
+        (
+            "unknown_functions",
+            "1 if the function exists in the cluster but not in the state backend.",
+            found.unknown,
+        ),
     ):
         yield _named(name, text, dict.fromkeys(sorted(functions), 1))
 
@@ -152,7 +159,7 @@ class FailingEvents(Collector):
         """Return the current metric."""
         family = GaugeMetricFamily(
             "knative_lambda_failing_events",
-            "Events that failed in the last five minutes, unless a later one of the kind has succeeded.",
+            "Events that failed in the last five minutes, unless a later event of the same kind succeeded.",
             labels=("event_type", *_LABELS),
         )
         since = self._clock() - FAILING_SECONDS

@@ -102,7 +102,7 @@ class Connection(HttpToolsProtocol):
         if self._in_head and self._is_idle:
             self._refuse(
                 HTTPStatus.REQUEST_TIMEOUT,
-                f"The request's head did not arrive within {HEAD_SECONDS:g} seconds; send it again, faster.",
+                f"The request headers did not arrive within {HEAD_SECONDS:g} seconds; retry the request.",
             )
         elif self.transport.get_write_buffer_size():
             self.transport.abort()
@@ -112,7 +112,7 @@ class Connection(HttpToolsProtocol):
     def _refuse_head(self) -> None:
         self._refuse(
             HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE,
-            f"The request's head is too large; allowed: {MAX_HEAD_BYTES} bytes and {MAX_HEADERS} headers.",
+            f"The request headers are too large; allowed: {MAX_HEAD_BYTES} bytes and {MAX_HEADERS} headers.",
         )
 
     def _refuse(self, status: int, text: str) -> None:

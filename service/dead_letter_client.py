@@ -56,7 +56,7 @@ class DeadLetters:
     def __init__(self, url: str, automation: Automation) -> None:
         self._automation = automation
         self._client = DeadLetterClient(url, connections=_AT_ONCE) if url else None
-        self._readers = BoundedExecutor(_AT_ONCE, _WAITING, "requests for dead letters are being answered")
+        self._readers = BoundedExecutor(_AT_ONCE, _WAITING, "dead-letter requests are in progress")
 
     def endpoints(self) -> list[Endpoint]:
         """Return the endpoints; the dead letter service checks the forwarded tokens again."""
@@ -97,7 +97,8 @@ class DeadLetters:
     def _required(self) -> DeadLetterClient:
         if self._client is None:
             raise NotFound(
-                "there are no dead letters here; set DEAD_LETTERS_URL to the URL of the dead letter service"
+                "no dead-letter queue is configured; set DEAD_LETTERS_URL to the URL of the dead-letter "
+                "service"
             )
         return self._client
 
@@ -115,7 +116,7 @@ class DeadLetters:
         end = self._automation.ends.before(name, died)
         if end is None or died - end.at > _LATEST:
             return letter
-        letter["error_data"] = f"the function ended during this call: {end.why}"
+        letter["error_data"] = f"the function exited during this invocation: {end.why}"
         return letter
 
     async def _forward(self, request: Request) -> Response:
@@ -170,8 +171,8 @@ async def replay(letters: DeadLetters, request: Request, run: Run) -> None:
         if told:
             raise DependencyUnavailable(told["stopped"] or told["failures"][0]["error"])
     raise StateConflict(
-        "the event of this call is not kept: its sender did not call through this service, and it is no dead "
-        "letter, or no longer; let its sender send it again"
+        "the event of this invocation is not stored: it was not sent through the control plane and is "
+        "not in the dead-letter queue; ask its sender to resend it"
     )
 
 
@@ -185,7 +186,7 @@ async def _letter_id(letters: DeadLetters, request: Request, run: Run) -> tuple[
         query = urlencode({"filter": wanted, "count": 1, "place": place})
         answer = await letters.ask(request, "GET", f"{_LETTERS}?{query}")
         if answer.status in (409, 429) or answer.status >= 500:
-            raise DependencyUnavailable("the dead letters cannot be looked through now; try again later")
+            raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")
         if answer.status == 200 and (found := json.loads(answer.body).get("letters")):
             return str(found[0]["id"]), place
     return "", ""

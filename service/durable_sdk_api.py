@@ -71,7 +71,7 @@ def endpoints(
         body = _object(raw)
         updates = body.get("Updates") or []
         if not isinstance(updates, list):
-            raise Refused("Updates is a list.")
+            raise Refused("Updates must be a list.")
         token = str(body.get("CheckpointToken"))
         return JSONResponse(await runs().checkpoint(_run(request), token, updates))
 
@@ -188,7 +188,7 @@ def _page(request: Request) -> tuple[int, int]:
     """Return where a page begins, and how many items it has at most; 0: as usual. Raises Refused."""
     marker, most = (request.query_params.get(name, "") for name in ("Marker", "MaxItems"))
     if not all(text.isdecimal() for text in (marker, most) if text):
-        raise Refused("Marker and MaxItems are numbers.")
+        raise Refused("Marker and MaxItems must be numbers.")
     return int(marker or 0), int(most or 0)
 
 
@@ -196,9 +196,9 @@ def _object(raw: bytes) -> dict[str, Any]:
     try:
         body = json.loads(raw or b"{}")
     except (ValueError, RecursionError) as error:
-        raise Refused(f"The body is no JSON: {error}") from error
+        raise Refused(f"The body is not valid JSON: {error}") from error
     if not isinstance(body, dict):
-        raise Refused("The body is no JSON object.")
+        raise Refused("The body must be a JSON object.")
     return body
 
 

@@ -73,7 +73,7 @@ class MethodNotAllowed(PlatformError):
     error_type = "validation_error"
 
     def __init__(self, allowed: str) -> None:
-        super().__init__(f"the method is not allowed here; allowed: {allowed}")
+        super().__init__(f"method not allowed; allowed: {allowed}")
         self.allowed = allowed
 
 
@@ -158,4 +158,4 @@ def refuse_routing(request: Request, error: Exception) -> NoReturn:
     """Raise our own error for a path or method that Starlette refuses; one of its exception handlers."""
     if isinstance(error, HTTPException) and error.status_code == MethodNotAllowed.status:
         raise MethodNotAllowed((error.headers or {}).get("Allow", ""))
-    raise NotFound("nothing is served at this path; send events to POST /")
+    raise NotFound("no route exists at this path; send events to POST /")

@@ -43,11 +43,16 @@ logger = logging.getLogger(__name__)
 def _log_late_outcome(task: asyncio.Task[Reply]) -> None:
     """Log the result of work that took longer than its request could wait."""
     if task.cancelled():
-        logger.warning("late work was cancelled")
+        logger.warning("background processing of an event was cancelled")
     elif error := task.exception():
-        logger.error("late work failed", exc_info=None if isinstance(error, PlatformError) else error)
+        logger.error(
+            "background processing of an event failed",
+            exc_info=None if isinstance(error, PlatformError) else error,
+        )
     else:
-        logger.info("late work ended", extra=fields(reply_status=task.result().status))
+        logger.info(
+            "background processing of an event finished", extra=fields(reply_status=task.result().status)
+        )
 
 
 @dataclass(frozen=True)
@@ -191,8 +196,8 @@ class CloudEventHandler:
                 task.add_done_callback(_log_late_outcome)
                 self._metrics.count_timeout(event)
                 raise StillProcessing(
-                    f"no result within {seconds:g} seconds; the work goes on, "
-                    "send the same event again to learn how it ended"
+                    f"no result within {seconds:g} seconds; processing continues; resend the same event "
+                    "to get the result"
                 )
             reply = task.result()
         except PlatformError:
@@ -208,7 +213,7 @@ class CloudEventHandler:
             await self._automation.keep_event(plan_id, message)
         except PlatformError as error:
             logger.warning(
-                "the event of a plan is not kept", extra=fields(plan_id=plan_id, error=error.message)
+                "failed to store the event of a plan", extra=fields(plan_id=plan_id, error=error.message)
             )
 
     async def _handle_batch(
@@ -228,7 +233,7 @@ class CloudEventHandler:
         current_request.set(own)  # of this event's task
         result = await self._result(incoming, own)
         extra = fields(http_status=result.status, **own.log)
-        logger.log(level_of(result.status), "event of a batch answered", extra=extra)
+        logger.log(level_of(result.status), "batch event processed", extra=extra)
         return result
 
     async def _result(self, incoming: IncomingEvent | InvalidEvent, context: RequestContext) -> _Result:

@@ -27,7 +27,7 @@ def endpoints(service: Service) -> list[Endpoint]:
         _, target = _named(request)
         source = request.query_params.get("from", "")
         if request.path_params["event_type"] != BUILD_START:
-            raise NotFound(f"only data of {BUILD_START} can be converted; other types have one version")
+            raise NotFound(f"only {BUILD_START} data can be converted; other types have a single version")
         if source not in TYPES[BUILD_START].versions:
             raise InvalidEvent(
                 f"from: {shown(source)} is not allowed; allowed: {', '.join(TYPES[BUILD_START].versions)}"
@@ -76,9 +76,12 @@ def _named(request: Request) -> tuple[str, str]:
     """Return type and version from the path. Raises NotFound."""
     event_type, version = request.path_params["event_type"], request.path_params["version"]
     if event_type not in TYPES:
-        raise NotFound(f"there is no such event type; GET {schemas.PATH} lists all")
+        raise NotFound(f"event type not found; GET {schemas.PATH} lists all types")
     if version not in TYPES[event_type].versions:
-        raise NotFound(f"this type has no such version; there are: {', '.join(TYPES[event_type].versions)}")
+        raise NotFound(
+            "version not found for this event type; available versions: "
+            f"{', '.join(TYPES[event_type].versions)}"
+        )
     return event_type, version
 
 

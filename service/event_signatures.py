@@ -72,7 +72,7 @@ class Signatures:
         # Every pair is compared, so that the time taken does not reveal a partial match.
         found = [hmac.compare_digest(one, digest) for one in right for digest in given]
         if not any(found):
-            raise InvalidSignature(f"{SIGNATURE}: matches no known key for this message; {_SEND}")
+            raise InvalidSignature(f"{SIGNATURE}: the signature does not match any known key; {_SEND}")
         return fields[ID]
 
     def _timely(self, timestamp: str) -> str:
@@ -80,8 +80,8 @@ class Signatures:
         seconds = int(timestamp) if timestamp.isascii() and timestamp.isdigit() and len(timestamp) < 16 else 0
         if abs(self._clock() - seconds) > TOLERANCE_SECONDS:
             raise InvalidSignature(
-                f"{TIMESTAMP}: {timestamp[:40]!a} is not allowed; allowed: seconds since 1970, at most"
-                f" {TOLERANCE_SECONDS} from now; sign the message again"
+                f"{TIMESTAMP}: {timestamp[:40]!a} is not allowed; allowed: a Unix timestamp within "
+                f"{TOLERANCE_SECONDS} seconds of the current time; sign the message again"
             )
         return timestamp
 
@@ -90,9 +90,9 @@ class Signatures:
         try:
             known = keys.known()
         except OSError as error:
-            raise DependencyUnavailable("the file of signature keys cannot be read") from error
+            raise DependencyUnavailable("cannot read the signing key file") from error
         if not known:
-            raise DependencyUnavailable("the file of signature keys holds no key")
+            raise DependencyUnavailable("the signing key file contains no keys")
         return known
 
 
@@ -114,9 +114,9 @@ def _once(headers: Iterable[tuple[str, str]]) -> Mapping[str, str]:
     fields = {name: value for name, value in found if value}
     missing = [name for name in (ID, TIMESTAMP, SIGNATURE) if name not in fields]
     if missing or len(found) != len(fields):
-        problem = f"{', '.join(missing)}: missing" if missing else f"{', '.join(fields)}: one is there twice"
+        problem = f"{', '.join(missing)}: missing" if missing else f"{', '.join(fields)}: duplicate header"
         raise InvalidSignature(
-            f"{problem}; events at this path are signed, each header is sent once; {_SEND}"
+            f"{problem}; events sent to this path must be signed, with each header sent once; {_SEND}"
         )
     return fields
 

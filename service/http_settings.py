@@ -154,7 +154,7 @@ def _tls(variables: Variables) -> TlsSettings | None:
     if certificate and key:
         return TlsSettings(port=port, certificate=certificate, key=key)
     if certificate or key:
-        variables.problems.append("TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none")
+        variables.problems.append("TLS_CERT_FILE and TLS_KEY_FILE: only one is set; set both or neither")
     return None
 
 

@@ -42,8 +42,8 @@ _NAMES: Final = ("email", "preferred_username", "sub")
 _NAME_CHARACTERS: Final = 254
 
 _REASONS: Final = {
-    "iss": "it was made by another issuer",
-    "aud": "it is meant for another application",
+    "iss": "it was issued by a different issuer",
+    "aud": "it is intended for a different audience",
 }
 
 
@@ -67,7 +67,7 @@ class IssuerKeys:
                 return self._keys
             if now - self._tried < WAIT_SECONDS:  # or has failed to
                 raise DependencyUnavailable(
-                    "the identity provider's keys could not be fetched a moment ago; try again soon"
+                    "the last attempt to fetch the identity provider's keys failed; retry shortly"
                 )
             try:
                 self._keys = await self._new()
@@ -85,7 +85,7 @@ class IssuerKeys:
                 f"the identity provider did not send its keys within {WAIT_SECONDS:g} seconds"
             ) from None
         except (JoseError, ValueError, KeyError, TypeError) as error:
-            raise DependencyUnavailable("the identity provider's keys cannot be read") from error
+            raise DependencyUnavailable("cannot read the identity provider's keys") from error
 
 
 class Identities:
@@ -119,7 +119,7 @@ class Identities:
                 claims = self._read(token, await self._keys.known(within_seconds=RENEWED_SECONDS))
             self._claims.validate(claims)
         except (JoseError, ValueError, KeyError, TypeError) as error:
-            raise NotIdentified(f"the identity provider's token is not accepted: {_reason(error)}") from error
+            raise NotIdentified(f"the identity provider's token was rejected: {_reason(error)}") from error
         return holder_of(claims, self._rights)
 
     def _read(self, token: str, keys: KeySet) -> dict[str, Any]:
@@ -139,7 +139,8 @@ def holder_of(claims: Mapping[str, Any], rights: Mapping[str, frozenset[str]]) -
     name = email or claims["sub"]
     if not given:
         raise NotIdentified(
-            f"{name} has no rights here: IDENTITY_RIGHTS lists neither the e-mail address nor a group"
+            f"{name} has no permissions: IDENTITY_RIGHTS lists neither the email address nor any group of "
+            "this user"
         )
     held = frozenset(one for some in given for right in some for one in RIGHTS[right])
     known = (claims.get(claim) for claim in _NAMES)
@@ -149,7 +150,7 @@ def holder_of(claims: Mapping[str, Any], rights: Mapping[str, frozenset[str]]) -
 
 def _reason(error: Exception) -> str:
     if isinstance(error, ExpiredTokenError):
-        return "it has expired; sign out of the identity provider, and in again"
+        return "it has expired; sign out of the identity provider and sign in again"
     if isinstance(error, ClaimError):
-        return _REASONS.get(error.claim, f"its {error.claim} is missing or wrong")
+        return _REASONS.get(error.claim, f"its {error.claim} claim is missing or invalid")
     return "its signature does not match the provider's keys"

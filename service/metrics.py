@@ -70,33 +70,33 @@ class Metrics(RequestMetrics):
 
     def _event_metrics(self, stats: Callable[[], Stats]) -> None:
         self.received = self._counter("cloudevents_received_total", "CloudEvents decoded.", type=(), mode=())
-        text = "CloudEvents answered, by outcome."
+        text = "CloudEvents processed, by outcome."
         self.events = self._counter("knative_lambda_events_total", text, event_type=SERVED, outcome=OUTCOMES)
-        text = "CloudEvents that were carried out or failed, by time until the answer."
+        text = "Time to respond to a CloudEvent that was processed or failed."
         self.event_seconds = self._histogram(
             "knative_lambda_event_processing_time_seconds", text, EVENT_BUCKETS, event_type=SERVED
         )
-        text = "Events answered before their work was done."
+        text = "Events whose response was sent before processing finished."
         self.event_timeouts = self._counter("knative_lambda_event_timeouts_total", text, event_type=SERVED)
-        text = "Events that had been carried out before."
+        text = "Duplicate events that had already been processed."
         self.duplicates = self._counter("duplicate_events_skipped_total", text, event_type=())
-        text = "Whether a dependency answered when readiness was last asked for."
+        text = "Whether a dependency responded to the last readiness check."
         self.dependencies = self._gauge("knative_lambda_dependency_up", text, "dependency")
-        self.watch("async_job_queue_depth", "Events accepted and waiting.", lambda: stats().queue_depth)
-        self.watch("async_jobs_active", "Events being worked on.", lambda: stats().active)
-        text = "Events that may be waiting or worked on at one time."
+        self.watch("async_job_queue_depth", "Events accepted and queued.", lambda: stats().queue_depth)
+        self.watch("async_jobs_active", "Events being processed.", lambda: stats().active)
+        text = "Maximum number of events that can be queued or in progress at once."
         self.watch("knative_lambda_queue_limit", text, lambda: stats().limit)
 
     def _build_metrics(self) -> None:
-        text = "Events that ask for a build, by outcome."
+        text = "Build requests, by outcome."
         self.build_requests = self._counter("build_requests_total", text, status=("success", "error"))
         self.rate_limited = self._counter(
-            "rate_limit_rejected_total", "Events beyond a rate.", limit_type=LIMITS
+            "rate_limit_rejected_total", "Events rejected by a rate limit.", limit_type=LIMITS
         )
-        self.builds = self._counter("builds_total", "Builds that ended.", status=("success", "failed"))
+        self.builds = self._counter("builds_total", "Builds that finished.", status=("success", "failed"))
         reasons = (*FAILURE_REASONS, OTHER_REASON)
         self.build_failures = self._counter("build_failures_total", "Builds that failed.", reason=reasons)
-        text = "Builds that ended, by duration."
+        text = "Duration of finished builds."
         self.build_seconds = self._histogram("build_duration_seconds", text, BUILD_BUCKETS, status=())
         self._gauge("knative_lambda_build_info", "The running version.", "version").labels(VERSION).set(1)
 
@@ -111,7 +111,7 @@ class Metrics(RequestMetrics):
         self._withheld_types: set[str] = set()
         self._withheld = Counter(
             "knative_lambda_withheld_events_total",
-            "Events that only functions of other third parties take.",
+            "Events dropped because only functions of other tenants subscribe to them.",
             ("event_type", "third_party"),
             registry=self.named,
         )
@@ -119,7 +119,8 @@ class Metrics(RequestMetrics):
     def watch_state(self, is_unsafe: Callable[[], bool]) -> None:
         """Ask whether the storage of functions' stacks is safe, whenever metrics are scraped."""
         text = (
-            "1: the storage lets several writers be first, so that only locks keep functions' records apart."
+            "1 if the storage does not enforce conditional writes, so that only locks protect function "
+            "records."
         )
         self.watch("knative_lambda_state_storage_unsafe", text, is_unsafe)
 

@@ -67,13 +67,15 @@ class RequestMetrics:
         self.requests = self._counter("http_requests_total", "HTTP requests.", method=(), path=(), status=())
         self.request_seconds = self._histogram(
             "http_request_duration_seconds",
-            "HTTP requests, by duration.",
+            "Duration of HTTP requests.",
             REQUEST_BUCKETS,
             method=(),
             path=(),
         )
         """Without long-lived responses, which have `untimed` in their scope."""
-        self.errors = self._counter("errors_total", "Requests answered with an error.", error_type=errors)
+        self.errors = self._counter(
+            "errors_total", "HTTP requests that returned an error.", error_type=errors
+        )
 
     def render(self, accept: str, registry: CollectorRegistry | None = None) -> tuple[bytes, str]:
         """Return the metrics and their content type, in the format that an Accept header asks for."""
@@ -131,11 +133,11 @@ class ErrorMiddleware:
         except asyncio.CancelledError:
             # The server gives cancelled requests a moment, enough to ask the sender for a retry.
             if exchange.status is None:
-                await self._refuse(ShuttingDown("the service is ending; send the event again"), exchange)
+                await self._refuse(ShuttingDown("the server is shutting down; resend the event"), exchange)
             raise
         except Exception:
             logger.exception("unexpected error")
-            unexpected = UnexpectedError("the service failed unexpectedly; its log has the cause")
+            unexpected = UnexpectedError("internal server error; see the server log for the cause")
             await self._refuse(unexpected, exchange)
         finally:
             self._record(exchange)
@@ -160,7 +162,7 @@ class ErrorMiddleware:
         if not scope.get("untimed"):
             self._metrics.request_seconds.labels(*labels).observe(seconds)
         level = level_of(status, method=method, is_minor=scope.get("minor", False))
-        logger.log(level, "request answered", extra=exchange.summary(status, seconds))
+        logger.log(level, "request completed", extra=exchange.summary(status, seconds))
 
 
 def application(

@@ -31,12 +31,12 @@ LIMITS: Final = (TOTAL, THIRD_PARTY, SOURCE)
 """Limits of events."""
 READ: Final = "read"
 """Limit of REST requests."""
-_BUILDS: Final = ("ask for {:g} builds or changes of functions", "event")
+_BUILDS: Final = ("{:g} builds or function changes", "event")
 _WORDS: Final = {
     TOTAL: _BUILDS,
     THIRD_PARTY: _BUILDS,
-    SOURCE: ("send {:g} events", "event"),
-    READ: ("ask for {:g} answers", "request"),
+    SOURCE: ("{:g} events", "event"),
+    READ: ("{:g} read requests", "request"),
 }
 """Texts of an error: the limited action, and the thing to send again."""
 
@@ -66,8 +66,8 @@ class RateLimited(Saturated):
     def __init__(self, limit: str, rate: Rate, wait_seconds: float, whose: str) -> None:
         what, again = _WORDS[limit]
         super().__init__(
-            f"{whose} may {what.format(rate.per_second)} a second, {rate.burst} at once;"
-            f" send the {again} again in {wait_seconds:.1f} s"
+            f"rate limit exceeded for {whose}: {what.format(rate.per_second)} per second, burst "
+            f"{rate.burst}; retry the {again} in {wait_seconds:.1f} s"
         )
         self.limit = limit
         self.rate = rate
@@ -115,7 +115,7 @@ class ReadRate:
     def admit(self) -> None:
         """Count one request. Raises RateLimited, and has counted nothing then."""
         if wait := self._bucket.take(self._rate, self._clock()):
-            raise RateLimited(READ, self._rate, wait, "all readers together")
+            raise RateLimited(READ, self._rate, wait, "all clients")
 
 
 class RateLimits:
@@ -154,9 +154,9 @@ class RateLimits:
             return
         now, own = self._clock(), _used(self._own, third_party_id, Bucket())
         if wait := own.wait(self._third_party, now):
-            raise RateLimited(THIRD_PARTY, self._third_party, wait, f"third party {third_party_id}")
+            raise RateLimited(THIRD_PARTY, self._third_party, wait, f"tenant {third_party_id}")
         if wait := self._everybody.wait(self._total, now):
-            raise RateLimited(TOTAL, self._total, wait, "everybody together")
+            raise RateLimited(TOTAL, self._total, wait, "all tenants")
         own.level += 1
         self._everybody.level += 1
         if event is not None:

@@ -184,7 +184,7 @@ class Receivers:
         self._withheld.add(kind)
         extra = fields(source=said["source"][:128], event_type=said["type"][:128])
         extra |= fields(third_party=third_party_of(said) or "none", function=str(others[0]))
-        logger.warning("an event starts nothing, as it is not of its takers' third party", extra=extra)
+        logger.warning("event not delivered: its subscribers belong to another tenant", extra=extra)
 
     async def _call(self, request: Request) -> Response:
         """Call a function for another of the same third party: they cannot reach each other's pods.
@@ -195,12 +195,12 @@ class Receivers:
         address = _address(request)
         if not await self._service.automation.may_call(address, third_party):
             raise AccessDenied(
-                f"{address} is no function of {third_party} with `connections: [functions]`; functions reach"
-                " those of their own third party, if they name this connection"
+                f"{address} is not a function of tenant {third_party} with `connections: [functions]`; a "
+                "function needs this connection and can invoke only functions of its own tenant"
             )
         # Browsers send other types for any page, and the local platform cannot tell these from functions.
         if media_type(request.headers.get("content-type", "")) != "application/json":
-            raise InvalidEvent("the body is not marked as JSON; send `content-type: application/json`")
+            raise InvalidEvent("the content type is not JSON; send `content-type: application/json`")
         body = await self._service.read(request)
         event = await long_messages.run(len(body), _call_event, third_party, parser, body)
         request.state.context.is_nested = True
@@ -228,7 +228,7 @@ def _call_event(third_party: str, parser: str, body: bytes) -> bytes:
     try:
         payload = strict_json.loads(body) if body else None
     except strict_json.InvalidJson as error:
-        raise InvalidEvent(f"the body: {error}; send what the function gets as JSON") from None
+        raise InvalidEvent(f"invalid body: {error}; send the function's payload as JSON") from None
     event = {
         "specversion": "1.0",
         "id": str(uuid4()),

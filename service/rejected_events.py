@@ -68,7 +68,9 @@ class RejectedEvents:
         try:
             await asyncio.get_running_loop().run_in_executor(self._threads, self._sink.keep, *letter)
         except EventRefused as refusal:
-            logger.error("a refused event is lost", extra=fields(error=f"the sink answered {refusal}"))
+            logger.error(
+                "failed to store a rejected event", extra=fields(error=f"the sink returned {refusal}")
+            )
 
     def close(self) -> None:
         """Release threads and connections."""

@@ -55,7 +55,7 @@ class Arriving:
         """Count a chunk of a body that is now `body` bytes long. Raises Saturated, never for small bodies."""
         self._bytes[port] += chunk
         if self._bytes[port] > self._most_bytes and body > SMALL_BODY_BYTES:
-            raise Saturated("too many long bodies are arriving at the same time; send the event again later")
+            raise Saturated("too many large request bodies are being received; retry later")
 
     def remove(self, body: int, port: int | None) -> None:
         """Release the bytes of a body that is complete or was aborted."""
@@ -73,7 +73,7 @@ async def read_body(
     encoding = ",".join(request.headers.getlist("content-encoding")).lower()
     if encoding not in ("", "identity", *_GZIP):
         raise UnknownEncoding(
-            f"content-encoding {encoding[:40]!a}: send the body as it is, or packed by gzip"
+            f"content-encoding {encoding[:40]!a} is not supported; send the body uncompressed or with gzip"
         )
     announced = request.headers.get("content-length", "")
     if announced.isdecimal() and (len(announced) > 18 or int(announced) > limit_bytes):
@@ -83,7 +83,7 @@ async def read_body(
             body = await _counted(request, limit_bytes, arriving or Arriving(math.inf))
     except TimeoutError:
         raise BodyTimeout(
-            f"the body did not arrive within {timeout_seconds:g} seconds; send it again, faster"
+            f"the body did not arrive within {timeout_seconds:g} seconds; retry the request"
         ) from None
     return await asyncio.to_thread(_unpacked, body, limit_bytes) if encoding in _GZIP else body
 
@@ -94,11 +94,11 @@ def _unpacked(body: bytes, limit_bytes: int) -> bytes:
     try:
         data = unpacker.decompress(body, limit_bytes + 1)
     except zlib.error:
-        raise InvalidEvent("content-encoding is gzip, and the body is not") from None
+        raise InvalidEvent("content-encoding is gzip, but the body is not valid gzip") from None
     if len(data) > limit_bytes:
         raise _too_large(limit_bytes)
     if not unpacker.eof:
-        raise InvalidEvent("content-encoding is gzip, and the end of the body is missing")
+        raise InvalidEvent("content-encoding is gzip, but the body is truncated")
     return data
 
 
@@ -139,7 +139,8 @@ async def linger(receive: Receive) -> bool:
 
 def _too_large(limit_bytes: int) -> PayloadTooLarge:
     return PayloadTooLarge(
-        f"the body is longer than {limit_bytes} bytes; put what is large into a bucket, and send where it is"
+        f"the body exceeds the limit of {limit_bytes} bytes; upload large data to a bucket and send its "
+        "location"
     )
 
 

@@ -85,11 +85,13 @@ def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit | None, port
     ours = [door for door in doors if (door.method, door.path) == (endpoint.method, endpoint.path)]
     if not ours:
         raise UnlistedDoor(
-            f"{endpoint.method} {endpoint.path} is not on the list of doors; add it to service/doors.py, "
-            "with its ports and what it wants"
+            f"{endpoint.method} {endpoint.path} is not in the route table; add it to service/doors.py "
+            "with its ports and required permission"
         )
     if admit is None and any(door.wants != NOTHING for door in ours):
-        raise UnlistedDoor(f"{endpoint.method} {endpoint.path} wants something, and no `admit` checks it")
+        raise UnlistedDoor(
+            f"{endpoint.method} {endpoint.path} requires authorization, but no `admit` function checks it"
+        )
     found = {port: door for door in ours for port in door.ports}
 
     async def answer(request: Request) -> Response:
@@ -122,8 +124,8 @@ def _elsewhere(here: tuple[Port, ...]) -> AccessDenied | NotFound:
     events arrive at the wrong port, and none may be lost.
     """
     if here == (Port.FUNCTIONS,):
-        return AccessDenied("functions call others here, and nothing else")
-    return NotFound("nothing is served at this path on this port")
+        return AccessDenied("this port serves only invocations between functions")
+    return NotFound("no route exists at this path on this port")
 
 
 def shown_to(holder: Holder, response: Response) -> Response:

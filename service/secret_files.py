@@ -40,7 +40,7 @@ class SecretLines(Generic[T]):
             return self._read(line.strip())
         except BadLine as error:
             extra = fields(file=self._path, line=number, error=error)
-            logger.warning("a line of a file of secrets is not used", extra=extra)
+            logger.warning("ignoring an invalid line in a secrets file", extra=extra)
             return None
 
     def _text(self) -> str:
@@ -49,5 +49,5 @@ class SecretLines(Generic[T]):
             return textfiles.decode(content, str(self._path))
         except textfiles.UnreadableText as error:
             # Secrets are plain ASCII, so lines without other characters may still be valid.
-            logger.warning("a file of secrets holds lines that cannot be read", extra=fields(error=error))
+            logger.warning("a secrets file contains unreadable lines", extra=fields(error=error))
             return content.decode("utf-8", "replace")

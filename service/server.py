@@ -67,9 +67,9 @@ class Certificate:
             version = self._version()
             if version != self._seen:
                 self._newest, self._seen = self._load(), version
-                logger.info("certificate renewed")
+                logger.info("reloaded the TLS certificate")
         except CertificateUnusable as error:
-            logger.warning("certificate not renewed", extra=fields(error=str(error)))
+            logger.warning("failed to reload the TLS certificate", extra=fields(error=str(error)))
         return self._newest
 
     def _version(self) -> _Version:
@@ -89,7 +89,7 @@ class Certificate:
         except (OSError, ValueError) as error:
             places = f"TLS_CERT_FILE {self._settings.certificate} and TLS_KEY_FILE {self._settings.key}"
             raise CertificateUnusable(
-                f"{places} are not a certificate and its key: {error}; set two PEM files that belong together"
+                f"{places} are not a valid certificate and key pair: {error}; specify two matching PEM files"
             ) from error
         return context
 

@@ -62,7 +62,8 @@ class Sessions:
                     self._used[ticket] = int(parts[1])
                     return self._session(digest, SECONDS)
         raise Unauthorized(
-            f"this link signs in no more: it works once, within {sign_in_links.MINUTES} minutes"
+            f"this sign-in link is no longer valid: it can be used once, within {sign_in_links.MINUTES} "
+            "minutes"
         )
 
     def _session(self, digest: bytes, seconds: int) -> str:
@@ -102,7 +103,7 @@ class Sessions:
             if value and hmac.compare_digest(_signature(digest, value[1]), value[2])
         ]
         if not found:
-            raise Unauthorized("the session is over; sign in again")
+            raise Unauthorized("the session has expired; sign in again")
         found[0].require(right)
         return found[0]
 
@@ -115,7 +116,7 @@ def require_own_page(headers: Mapping[str, str]) -> None:
     site, origin = headers.get("sec-fetch-site"), headers.get("origin", "")
     own = urlsplit(origin).netloc == headers.get("host")
     if not (own if site is None else site == "same-origin"):
-        raise AccessDenied("this request was sent from another site; open the console and try again there")
+        raise AccessDenied("cross-site request rejected; open the console and try again there")
 
 
 def _signature(digest: bytes, end: str) -> str:

@@ -39,12 +39,12 @@ _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     keys = dict(pairs)
     if len(keys) != len(pairs):
-        raise InvalidJson("an object has two members of the same name")
+        raise InvalidJson("an object has duplicate keys")
     return keys
 
 
 def _refuse_constant(name: str) -> NoReturn:
-    raise InvalidJson(f"{name} is not JSON")
+    raise InvalidJson(f"{name} is not valid JSON")
 
 
 def _finite(text: str) -> float:

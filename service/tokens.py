@@ -60,9 +60,10 @@ class Holder:
         if right not in self.rights:
             has = ", ".join(self.sorted_rights)
             if self.identified:
-                raise AccessDenied(f"{self.name} has no right to {right}; given rights: {has}")
+                raise AccessDenied(f"{self.name} lacks the {right} permission (granted: {has})")
             raise AccessDenied(
-                f"this token has no right to {right}; it has: {has}; ask for one with rights={right}"
+                f"this token lacks the {right} permission (granted: {has}); request a token with "
+                f"rights={right}"
             )
 
 
@@ -80,24 +81,24 @@ class Tokens:
     def check(self, authorization: str | None, right: str = READ) -> Holder:
         """Return the holder of an Authorization header's token. Raises Unauthorized or AccessDenied."""
         if self._lines is not None and not is_bearer(authorization):
-            raise Unauthorized("no token; send the header Authorization: Bearer <token>")
+            raise Unauthorized("missing token; send the header Authorization: Bearer <token>")
         known = self.known()
         digest = digest_of((authorization or "")[len(_SCHEME) :])
         # Every token is compared, by digests of equal length, so that the time taken reveals nothing.
         found = [holder for each, holder in known if hmac.compare_digest(digest, each)]
         if not found:
-            raise Unauthorized("this token is not known; ask for a new one")
+            raise Unauthorized("invalid token; request a new one")
         found[0].require(right)
         return found[0]
 
     def known(self) -> tuple[tuple[bytes, Holder], ...]:
         """Return the digest of each token with its holder. Raises AccessDenied."""
         if self._lines is None:
-            raise AccessDenied("the REST API is off; set API_TOKENS_FILE to a file of tokens")
+            raise AccessDenied("the REST API is disabled; set API_TOKENS_FILE to the path of a token file")
         try:
             return self._lines.known()
         except OSError as error:
-            raise AccessDenied(f"the file of tokens cannot be read: {error.strerror}") from error
+            raise AccessDenied(f"cannot read the token file: {error.strerror}") from error
 
 
 def is_bearer(authorization: str | None) -> bool:

@@ -10,10 +10,10 @@ much with its one: hence MINOR_SPANS.
 The spans of an event's trace:
 
 - `CloudEvents Process {type}`: an event, from the request's first byte to the reply
-- `wait in queue`, `carry out`: the wait for earlier events of the function; the work, which may go on after
-  the reply
-- `build`: appears when the build has ended: `wait for turn` if it had to, `wait for pod`, `run kaniko`, and
-  `report` until the service has the result
+- `wait in queue`, `process event`: the wait for earlier events of the function; the work, which may continue
+  after the reply
+- `build`: appears when the build has ended: `wait for build slot` if it was queued, `wait for pod`,
+  `run kaniko`, and `report` until the service has the result
 - `receive_cloudevent`: a call; what the handler calls with its `traceparent` is below `handler_execution`
 
 Search by `correlation.id`, `error.type` (of a build its reason), `lambda.function`, `build.job_name`,

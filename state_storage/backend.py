@@ -107,6 +107,6 @@ def open_backend(url: str, system: System = REAL) -> Backend:
 
         return S3Backend(url, system)
     raise BackendError(
-        f"{url!r}: states in {scheme}:// are not supported; give a path, file://<folder> or "
+        f"{url!r}: {scheme}:// backends are not supported; use a path, file://<folder> or "
         "s3://<bucket>/<prefix>"
     )

@@ -28,7 +28,7 @@ def unpack(data: bytes, place: str) -> bytes:
         try:
             return gzip.decompress(data)
         except (OSError, EOFError, zlib.error) as error:
-            raise CheckpointRefused(f"{place}: the gzip-compressed file is damaged: {error}") from error
+            raise CheckpointRefused(f"{place}: the gzip-compressed file is corrupt: {error}") from error
     return _unzstd(data, place) if data.startswith(_ZSTD) else data
 
 
@@ -40,9 +40,9 @@ def _unzstd(data: bytes, place: str) -> bytes:
         reader = zstandard.ZstdDecompressor().decompressobj()
         found = bytes(reader.decompress(data))
     except zstandard.ZstdError as error:
-        raise CheckpointRefused(f"{place}: the zstd-compressed file is damaged: {error}") from error
+        raise CheckpointRefused(f"{place}: the zstd-compressed file is corrupt: {error}") from error
     if not reader.eof:
-        raise CheckpointRefused(f"{place}: the zstd-compressed file is damaged: its end is missing")
+        raise CheckpointRefused(f"{place}: the zstd-compressed file is truncated")
     return found
 
 

@@ -26,8 +26,8 @@ class Replaced(BackendError):
 
     def __init__(self, place: str) -> None:
         super().__init__(
-            f"another process has written {place} since it was read, and nothing was overwritten; read it "
-            "again and decide anew"
+            f"{place} was modified by another process after it was read; nothing was overwritten; read it "
+            "again and retry"
         )
 
 

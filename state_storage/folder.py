@@ -28,7 +28,7 @@ class FileBackend:
         if text.startswith("file://"):
             text = unquote(text.removeprefix("file://").partition("?")[0])
         elif "://" in text:
-            raise BackendError(f"{text!r} is not a folder: give a path or a file:// URL")
+            raise BackendError(f"{text!r} is not a directory: use a path or a file:// URL")
         self._root = Path(text).expanduser().absolute()
 
     @property

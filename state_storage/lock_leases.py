@@ -62,9 +62,9 @@ class Lease:
         with self._renewing:
             if self._may_be_lost() and not self._touch(durable=True):
                 raise BackendError(
-                    f"the lock {self._backend.url}/{self._key} was deleted while this process was suspended "
-                    f"for {self.age:.0f} s. Another operation may have changed the stack, so nothing more is "
-                    "written. Check the stack, then refresh it"
+                    f"the lock {self._backend.url}/{self._key} was deleted while this process was "
+                    f"suspended for {self.age:.0f} s. Another operation may have changed the stack, so no "
+                    "further changes are written. Check the stack, then refresh it"
                 )
 
     def end(self) -> None:

@@ -72,7 +72,7 @@ class StackMutexes:
                 if remaining <= 0:
                     raise ConcurrentUpdateError(
                         f"the stack is currently locked by 1 lock(s): another operation on {stack} is "
-                        "running in this process. Wait for it to end"
+                        "running in this process. Wait for it to finish"
                     )
                 self._changed.wait(min(remaining, _LONGEST_DELAY))
             self._busy.add(stack)
@@ -253,7 +253,7 @@ def _owner(backend: Backend, key: str) -> str:
             f"at {lock['timestamp']}"
         )
     except (ValueError, KeyError, TypeError, BackendError):
-        return f"{backend.url}/{key}: its owner is unreadable"
+        return f"{backend.url}/{key}: cannot read the lock owner"
 
 
 def _content(now: datetime.datetime) -> bytes:

@@ -46,13 +46,13 @@ _STYLES: Final = {None: "auto", True: "path", False: "virtual"}
 _USER_AGENT: Final = "knative-lambda-engine"
 """A fixed text, because botocore takes half a millisecond to compose one for each request."""
 _HINTS: Final = {
-    "NoSuchBucket": "make the bucket first, or correct the address",
+    "NoSuchBucket": "create the bucket first, or correct the URL",
     "AccessDenied": "the credentials need s3:ListBucket on the bucket, and s3:GetObject, s3:PutObject and "
     "s3:DeleteObject on its objects",
     "InvalidAccessKeyId": "check AWS_ACCESS_KEY_ID, the profile or the role",
     "SignatureDoesNotMatch": "check AWS_SECRET_ACCESS_KEY",
-    "PermanentRedirect": "give the bucket's region: ?region=…",
-    "AuthorizationHeaderMalformed": "give the bucket's region: ?region=…",
+    "PermanentRedirect": "specify the bucket's region: ?region=…",
+    "AuthorizationHeaderMalformed": "specify the bucket's region: ?region=…",
 }
 _TRUNCATED: Final = 256
 _CONDITIONAL_DELAYS: Final = (0.0, 0.0, 0.2, 1.0)
@@ -187,11 +187,11 @@ class S3Backend:
         """Fall back to locks. Raises BackendError if the current write may not be protected by one."""
         if self._is_conditional:
             self._is_conditional = False
-            _LOG.warning("conditional writes do not work on %s: functions' stacks use locks", self.url)
+            _LOG.warning("conditional writes do not work on %s: function stacks use locks", self.url)
         if self._was_trusted:
             raise BackendError(
                 f"cannot write {self.url}/{key}: conditional writes have stopped working. Nothing was "
-                "written; retry the operation, which then takes a lock"
+                "written; retry the operation, which will then use a lock"
             )
 
     def is_ordered(self) -> bool | None:
@@ -211,7 +211,7 @@ class S3Backend:
             self._is_ordered = not failed
             if failed:
                 _LOG.warning(
-                    "%s does not let exactly one writer win with %s: functions' stacks use locks",
+                    "%s does not let exactly one writer succeed with %s: function stacks use locks",
                     self.url,
                     " and ".join(sorted(failed)),
                 )
@@ -417,7 +417,7 @@ def _reported(verb: str, place: str) -> Iterator[None]:
     except NoCredentialsError as error:
         raise BackendError(
             f"cannot {verb} {place}: no AWS credentials were found; set AWS_ACCESS_KEY_ID and "
-            "AWS_SECRET_ACCESS_KEY, or name a profile: ?profile=…"
+            "AWS_SECRET_ACCESS_KEY, or specify a profile: ?profile=…"
         ) from error
     except BotoCoreError as error:
         raise BackendError(f"cannot {verb} {place}: {str(error)[:_TRUNCATED]}") from error

@@ -64,7 +64,7 @@ def parse(url: str) -> S3Address:
     """Parse an address. Raises BackendError if it is malformed or has unknown parameters."""
     parts = urlsplit(url)
     if parts.scheme != "s3" or not parts.hostname:
-        raise BackendError(f"{url!r} has no bucket: give s3://<bucket>/<prefix>")
+        raise BackendError(f"{url!r} has no bucket: use s3://<bucket>/<prefix>")
     given = _parameters(parts.query, f"s3://{parts.hostname}{parts.path}")
     https = given.get("disable_https") not in _TRUE
     prefix = unquote(parts.path).strip("/")
@@ -94,13 +94,13 @@ def _parameters(query: str, place: str) -> dict[str, str]:
         key = _RENAMED.get(name, name)
         if key not in _BOOLEANS | _TEXTS:
             allowed = ", ".join(sorted(_BOOLEANS | _TEXTS | _RENAMED.keys()))
-            raise BackendError(f"{place}: unknown query parameter {name!r}; allowed are {allowed}")
+            raise BackendError(f"{place}: unknown query parameter {name!r}; allowed: {allowed}")
         if key in _BOOLEANS and value not in _TRUE | _FALSE:
             raise BackendError(
                 f"{place}: invalid value for query parameter {name!r}: {value!r} is not a boolean"
             )
         if key == "awssdk" and value.lower() not in ("v1", "v2"):
-            raise BackendError(f"{place}: invalid value for query parameter 'awssdk': {value!r}; give v2")
+            raise BackendError(f"{place}: invalid value for query parameter 'awssdk': {value!r}; use v2")
         found[key] = value
     return {key: value for key, value in found.items() if value}
 

@@ -195,8 +195,9 @@ class Storage:
             yield
         except CheckpointRefused as error:
             raise CheckpointRefused(
-                f"stack {stack}: {error} (file {self.backend.url}/{stack.checkpoint_key}; the state before "
-                f"the last operation is beside it as .bak, earlier ones are in {stack.backups_folder})"
+                f"stack {stack}: {error} (file {self.backend.url}/{stack.checkpoint_key}; the state "
+                "before the last operation is in the .bak file next to it, and earlier states are in "
+                f"{stack.backups_folder})"
             ) from error
 
     def save(self, stack: StackRef, data: bytes, *, forced: bool = True) -> None:
@@ -341,8 +342,8 @@ class Storage:
                 self.backend.write(_META_KEY, _META)
         elif meta.split() != _META.split():
             raise CheckpointRefused(
-                f"{self.backend.url}/{_META_KEY} says {meta[:40]!r}; "
-                "this engine supports only layout 'version: 1'"
+                f"{self.backend.url}/{_META_KEY} contains {meta[:40]!r}; this engine supports only layout "
+                "'version: 1'"
             )
         self._checked = meta is not None or create
 
@@ -350,6 +351,6 @@ class Storage:
         legacy = [name for name in self.backend.list(STACKS) if CHECKPOINT.fullmatch(name)]
         if legacy:
             raise CheckpointRefused(
-                f"{self.backend.url} has stacks of the layout without projects ({legacy[0]}); "
+                f"{self.backend.url} has stacks in the legacy layout without projects ({legacy[0]}); "
                 "upgrade it with `pulumi state upgrade`"
             )

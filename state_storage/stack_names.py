@@ -26,7 +26,8 @@ class StackRef:
         for what, value in (("project", self.project), ("stack", self.name)):
             if not is_name(value):
                 raise StackError(
-                    f"{value!r} is no {what} name: 1 to 100 letters, digits, '_', '.' and '-' are allowed"
+                    f"{value!r} is not a valid {what} name; allowed: 1 to 100 letters, digits, '_', '.' "
+                    "and '-'"
                 )
 
     @property

@@ -46,15 +46,21 @@ def push(
     """
     manifest = repository.manifest(ImageName.parse(reused).digest)
     if manifest is None:
-        raise DependencyUnavailable(f"the image {reused} is not there any more")
+        raise DependencyUnavailable(f"image {reused} no longer exists")
     if "layers" not in manifest:
-        raise NotReplaceable("it is a list of images")
+        raise NotReplaceable("the image is a manifest list")
     config = repository.config(manifest)
     place, now = image_layers.place_of_code(manifest, config), datetime.datetime.now(datetime.UTC)
     if bool(place.program) != bool(program):
-        raise NotReplaceable("it has a program" if place.program else "it has no program")
+        raise NotReplaceable(
+            "the image contains a compiled binary"
+            if place.program
+            else "the image contains no compiled binary"
+        )
     if program and config.get("architecture", _ARCHITECTURE) != _ARCHITECTURE:
-        raise DependencyUnavailable(f"it is for {config['architecture']}, and this node for {_ARCHITECTURE}")
+        raise DependencyUnavailable(
+            f"the image was built for {config['architecture']}, but this node is {_ARCHITECTURE}"
+        )
     when = int(now.timestamp())
     new = {place.layer: _pushed(repository, partial(image_layers.code_layer, context, place.folder, when))}
     if program:
@@ -72,7 +78,7 @@ def _pushed(repository: Repository, writes: Callable[[IO[bytes]], Layer]) -> Lay
         try:
             layer = writes(file)
         except (tarfile.TarError, EOFError, OSError) as error:
-            raise DependencyUnavailable(f"the code's layer cannot be made: {error}") from error
+            raise DependencyUnavailable(f"cannot create the code layer: {error}") from error
         repository.push_blob(layer.digest, layer.size, file)
     return layer
 
@@ -107,10 +113,10 @@ if __name__ == "__main__":
     try:
         main(sys.argv[1:], os.environ)
     except NotReplaceable as error:
-        print(f"This image cannot be reused, so the code is built: {error}")  # noqa: T201
+        print(f"Cannot reuse this image, falling back to a full build: {error}")  # noqa: T201
         sys.exit(NOT_REPLACEABLE)
     except NotCompiled as error:
         print(error)  # noqa: T201 - the last line of a build's log, after the compiler's
         sys.exit(NOT_COMPILED)
     except DependencyUnavailable as error:
-        sys.exit(f"The image was not made, so the code is built: {error}")
+        sys.exit(f"Failed to create the image, falling back to a full build: {error}")

@@ -81,7 +81,7 @@ def unpacked(image: str, folder: Path, environ: Mapping[str, str]) -> Mapping[st
     repository = repository_of(image, environ)
     manifest = fresh(repository, ImageName.parse(image).tag, FRESH)
     if manifest is None:
-        raise DependencyUnavailable("no compiler of the last day is kept")
+        raise DependencyUnavailable("no compiler was cached in the last 24 hours")
     with ThreadPoolExecutor() as threads:
         list(threads.map(lambda layer: _unpack(repository, layer["digest"], folder), manifest["layers"]))
     return {name: str(folder / name) for name in COMPILER_FOLDERS}
@@ -108,7 +108,7 @@ def compiled(context: Path, folder: Path, tools: Mapping[str, str]) -> Path:
             archive.extractall(files, filter="data")
         steps = go.compilation_of((files / "Dockerfile").read_text())
         if steps is None:
-            raise NotReplaceable("its code is not only compiled")
+            raise NotReplaceable("the build has steps other than compilation")
         for source, target in steps.copies:
             shutil.copytree(files / source, place / target, dirs_exist_ok=True)
         paths = {"PATH": f"{tools['GOROOT']}/bin:/usr/local/bin:/usr/bin:/bin", "HOME": str(folder)}
@@ -123,12 +123,12 @@ def compiled(context: Path, folder: Path, tools: Mapping[str, str]) -> Path:
             check=False,
         )
     except (tarfile.TarError, EOFError, OSError) as error:
-        raise DependencyUnavailable(f"the code cannot be compiled here: {error}") from error
+        raise DependencyUnavailable(f"cannot compile the code in this container: {error}") from error
     print(done.stdout, end="", flush=True)  # noqa: T201 - the build's log
     if done.returncode:
         if _IN_THE_CODE.search(done.stdout):
             raise NotCompiled(f"exit status {done.returncode}")
-        raise DependencyUnavailable(f"the compiler ended with {done.returncode}")
+        raise DependencyUnavailable(f"the compiler exited with status {done.returncode}")
     return place / steps.program
 
 
@@ -168,9 +168,11 @@ def _unpack(repository: Repository, digest: str, folder: Path) -> None:
                 unpacking.stdin.write(packed.decompress(piece))
             unpacking.stdin.close()
         except OSError as error:
-            raise DependencyUnavailable(f"the kept compiler cannot be unpacked: {error}") from error
+            raise DependencyUnavailable(f"cannot extract the cached compiler: {error}") from error
     if unpacking.returncode:
-        raise DependencyUnavailable(f"the kept compiler cannot be unpacked: tar said {unpacking.returncode}")
+        raise DependencyUnavailable(
+            f"cannot extract the cached compiler: tar exited with status {unpacking.returncode}"
+        )
 
 
 def main(image: str, environ: Mapping[str, str], ended: threading.Event) -> None:
@@ -186,7 +188,7 @@ def main(image: str, environ: Mapping[str, str], ended: threading.Event) -> None
             return
     if sum((folder / name).stat().st_size for name in COMPILER_FOLDERS) < _MOST_BYTES:
         keep(repository, tag, folder)
-        print(f"Kept the compiler as {image}", flush=True)  # noqa: T201
+        print(f"Cached the compiler as {image}", flush=True)  # noqa: T201
 
 
 if __name__ == "__main__":
@@ -195,5 +197,5 @@ if __name__ == "__main__":
     try:
         main(sys.argv[1], os.environ, end)
     except (DependencyUnavailable, OSError, tarfile.TarError) as error:
-        print(f"The compiler was not kept, and changed code is built in full: {error}", flush=True)  # noqa: T201
+        print(f"Failed to cache the compiler; the next code change needs a full build: {error}", flush=True)  # noqa: T201
     end.wait()  # Kubernetes would start it again

@@ -70,7 +70,7 @@ def _fetch_by_client(url: str, target: Path, environ: Mapping[str, str]) -> None
         with answer["Body"] as body, target.open("wb") as file:
             shutil.copyfileobj(body, file)
     except (BotoCoreError, ClientError) as error:
-        raise DependencyUnavailable(f"getting the build context {url} failed: {error}") from error
+        raise DependencyUnavailable(f"failed to download the build context {url}: {error}") from error
 
 
 if __name__ == "__main__":

@@ -41,7 +41,7 @@ _JOB_OF_POD: Final = "batch.kubernetes.io/job-name"
 class InCluster:
     """A client for the namespace that functions are deployed to, with the paths of its collections."""
 
-    _WHAT = "functions cannot be looked at"
+    _WHAT = "cannot read functions from the cluster"
     """What errors begin with."""
 
     def __init__(self, settings: AutomationSettings) -> None:
@@ -186,7 +186,7 @@ _BROKER_PATIENCE: Final = BreakerPolicy(failures=1, open_seconds=20)
 class KubernetesBuilds(InCluster):
     """See BuildObserver."""
 
-    _WHAT = "builds cannot be looked at"
+    _WHAT = "cannot read builds from the cluster"
 
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
@@ -219,14 +219,16 @@ class KubernetesBuilds(InCluster):
 
     def report(self, event: Message) -> None:
         if not self._breaker.allows():
-            raise DependencyUnavailable("the broker did not take the report before this one")
+            raise DependencyUnavailable("the Broker did not accept the previous report")
         answer = event_sender.post(self._broker_url, event)
         if answer.taken or answer.refused:  # a refusal is about this event alone
             self._breaker.succeeded()
         else:
             self._breaker.failed()
         if not answer.taken:
-            raise DependencyUnavailable(f"the broker did not take it: {answer.status or ''} {answer.detail}")
+            raise DependencyUnavailable(
+                f"the Broker did not accept the report: {answer.status or ''} {answer.detail}"
+            )
 
     def jobs(self) -> list[dict[str, Any]]:
         return list(self._of_builds(self._jobs, fields=_UNFINISHED))
@@ -288,7 +290,7 @@ def _if_there_is_a_log() -> Iterator[None]:
 class KubernetesBuildLogs(InCluster):
     """See LiveLogs."""
 
-    _WHAT = "the build's log cannot be read"
+    _WHAT = "cannot read the build log"
 
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         return self._open(job_name, kaniko.EXECUTOR, follow=follow)
@@ -331,7 +333,7 @@ class _Response:
         except ReadTimeout:
             return b""
         except (HTTPError, OSError, ValueError) as error:
-            raise DependencyUnavailable(f"the build's log broke off: {error}") from error
+            raise DependencyUnavailable(f"the build log stream was interrupted: {error}") from error
 
     def close(self) -> None:
         """See ByteStream. Closing alone would not wake a reader in another thread."""
@@ -358,7 +360,7 @@ def _state(pod: dict[str, Any], container: str) -> dict[str, Any]:
 class KubernetesFunctionLogs(InCluster):
     """See PodLogs."""
 
-    _WHAT = "the function's log cannot be read"
+    _WHAT = "cannot read the function's log"
 
     def pods(self, function: FunctionId | None, address: str = "") -> list[dict[str, Any]]:
         labels = f"app.kubernetes.io/component=function,{function.selector if function else IDENTIFIED}"
@@ -394,7 +396,7 @@ SETTLED: Final = "build.notifi.network/settled"
 class KubernetesJobRuns(InCluster):
     """See RunCluster."""
 
-    _WHAT = "runs and trials cannot be looked at or changed"
+    _WHAT = "cannot read or update the Jobs of runs and replay tests"
 
     def create(self, job: Json) -> bool:
         with translated(self._WHAT), contextlib.suppress(AlreadyExists):
@@ -474,7 +476,7 @@ class KubernetesTaskTurns(InCluster):
     def __init__(self, settings: AutomationSettings, task: str = DRIFT) -> None:
         super().__init__(settings)
         self._task = task
-        self._WHAT = f"the turn of {task} cannot be read or taken"
+        self._WHAT = f"cannot read or acquire the Lease for {task}"
 
     def place(self) -> Place:
         data, version = self._read_shared(self._task)
@@ -501,7 +503,7 @@ _TRIED: Final = "build.notifi.network/tried-again-at"
 class KubernetesTopology(InCluster):
     """See Topology."""
 
-    _WHAT = "RabbitMQ's objects cannot be looked at"
+    _WHAT = "cannot read the RabbitMQ objects"
 
     def undeclared(self, *, ours: bool) -> list[str]:
         own = selector_text(platform_labels("rabbitmq"))

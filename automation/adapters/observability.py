@@ -101,7 +101,7 @@ class Prometheus:
             return read(answer["data"]["result"])
         except (HTTPError, ValueError, KeyError, TypeError, IndexError) as error:
             shown = str(error)[:_SHOWN]
-            raise DependencyUnavailable(f"Prometheus does not tell of {what}: {shown}") from error
+            raise DependencyUnavailable(f"cannot query Prometheus for {what}: {shown}") from error
 
 
 class PrometheusCalls(Prometheus):
@@ -109,10 +109,10 @@ class PrometheusCalls(Prometheus):
 
     def calls(self, revision: str) -> Calls:
         asked = revision_query(self._namespace, revision)
-        return self._ask("query", f"{revision}'s calls", _calls, query=asked)
+        return self._ask("query", f"the invocations of {revision}", _calls, query=asked)
 
     def backlog(self) -> Mapping[str, int]:
-        return self._ask("query", "waiting events", _backlog, query=backlog_query(self._namespace))
+        return self._ask("query", "queued events", _backlog, query=backlog_query(self._namespace))
 
 
 def _calls(series: list[Json]) -> Calls:
@@ -180,7 +180,7 @@ class PrometheusHistory(Prometheus):
             return read([_Series(one["metric"], one["values"], start, count, step) for one in series])
 
         times = {"start": f"{start:.3f}", "end": f"{start + (count - 1) * step:.3f}", "step": str(step)}
-        return self._ask("query_range", "calls", points, query=query, **times)
+        return self._ask("query_range", "invocations", points, query=query, **times)
 
 
 class _Series(NamedTuple):
@@ -239,7 +239,7 @@ _PORTS: Final = "node.local/ports"
 class PodMetrics(InCluster):
     """See Instances."""
 
-    _WHAT = "functions' pods cannot be listed"
+    _WHAT = "cannot list function pods"
 
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
@@ -376,7 +376,7 @@ class Loki:
                 for at, text, *_ in stream["values"]:
                     yield PodLine(int(at), pod, None, str(text).rstrip("\n"))
         except (HTTPError, OSError, ValueError, KeyError, TypeError) as error:
-            raise DependencyUnavailable(f"Loki does not tell of logs: {str(error)[:_SHOWN]}") from error
+            raise DependencyUnavailable(f"cannot query Loki for logs: {str(error)[:_SHOWN]}") from error
 
     def _headers(self) -> dict[str, str]:
         """Return the tenant and the login, whose file may change."""

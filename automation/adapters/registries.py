@@ -62,7 +62,7 @@ class OciRegistry(Destination):
             return self._repository(repository).find(digest or tag or "latest")
         except AccessRefused as error:
             _LOG.warning(
-                "registry not looked at", extra={"kl_repository": repository, "kl_error": str(error)}
+                "registry lookup failed", extra={"kl_repository": repository, "kl_error": str(error)}
             )
             return None
 
@@ -186,7 +186,7 @@ class Ecr(Destination):
                 "ecr:PutLifecyclePolicy",
                 lambda: self._client.put_lifecycle_policy(**place, lifecyclePolicyText=policy),
             )
-            _LOG.info("repository made", extra={"kl_repository": name})
+            _LOG.info("created repository", extra={"kl_repository": name})
         self._seen[name] = time.monotonic() + REMEMBERED_SECONDS
 
     def _wanted(self, name: str, immutable: bool) -> dict[str, Any]:
@@ -214,14 +214,14 @@ class Ecr(Destination):
                 return None
             if code in _DENIALS and right:
                 raise DependencyUnavailable(
-                    f"the repository {place} is missing and cannot be made: give the service's role {right}, "
-                    "or make the repository"
+                    f"repository {place} does not exist and cannot be created: grant {right} to the "
+                    "control plane's role, or create the repository"
                 ) from error
             if code in _DENIALS:
-                _LOG.warning("registry not looked at", extra={"kl_repository": place, "kl_error": code})
+                _LOG.warning("registry lookup failed", extra={"kl_repository": place, "kl_error": code})
                 return _DENIED
             said = str(error)[:_TEXT_CHARACTERS]
-            raise DependencyUnavailable(f"ECR did not answer for {place}: {said}") from error
+            raise DependencyUnavailable(f"ECR request for {place} failed: {said}") from error
 
     def _must(self, place: str, right: str, call: Callable[[], Any]) -> None:
         """Make a request that needs a right; another replica may have been faster."""

@@ -103,7 +103,7 @@ class Repository:
         try:
             yield from answer.stream(_PIECE_BYTES)
         except HTTPError as error:
-            raise DependencyUnavailable(f"the blob {digest} could not be read: {error}") from error
+            raise DependencyUnavailable(f"cannot read blob {digest}: {error}") from error
         finally:
             answer.release_conn()
 
@@ -188,7 +188,7 @@ class Repository:
         try:
             return self._http.request(method, url, headers=dict(headers), **options)
         except HTTPError as error:
-            raise DependencyUnavailable(f"the registry did not answer: {error}") from error
+            raise DependencyUnavailable(f"the registry did not respond: {error}") from error
 
 
 def _checked(answer: urllib3.BaseHTTPResponse, wanted: Iterable[int]) -> urllib3.BaseHTTPResponse:
@@ -196,7 +196,7 @@ def _checked(answer: urllib3.BaseHTTPResponse, wanted: Iterable[int]) -> urllib3
         said = answer.data[:_SAID_CHARACTERS].decode(errors="replace").strip()
         place = urlsplit(answer.url or "").path
         raise (AccessRefused if answer.status in (401, 403) else DependencyUnavailable)(
-            f"the registry answered {answer.status} for {place}{said and f': {said}'}"
+            f"the registry returned {answer.status} for {place}{said and f': {said}'}"
         )
     return answer
 
@@ -206,7 +206,7 @@ def _document(answer: urllib3.BaseHTTPResponse, wanted: Iterable[int]) -> dict[s
         return dict(_checked(answer, wanted).json())
     except (ValueError, TypeError) as error:
         raise DependencyUnavailable(
-            f"the registry's answer for {urlsplit(answer.url or '').path} is no JSON object"
+            f"the registry's response for {urlsplit(answer.url or '').path} is not a JSON object"
         ) from error
 
 
@@ -228,7 +228,7 @@ def login_in(file: Path | None, *names: str) -> Mapping[str, str]:
     try:
         entries = json.loads(file.read_bytes()).get("auths") or {}
     except (OSError, ValueError, AttributeError) as error:
-        raise DependencyUnavailable(f"the registry's login cannot be read: {error}") from error
+        raise DependencyUnavailable(f"cannot read the registry credentials: {error}") from error
     for place, entry in entries.items():
         if _host(place) in names:
             user = f"{entry.get('username', '')}:{entry.get('password', '')}"
@@ -266,7 +266,7 @@ def login_of(ecr: Any) -> Mapping[str, str]:
     try:
         (given,) = ecr.get_authorization_token()["authorizationData"]
     except (BotoCoreError, ClientError) as error:
-        raise DependencyUnavailable(f"ECR gives no login: {error}") from error
+        raise DependencyUnavailable(f"cannot get an ECR authorization token: {error}") from error
     return {"Authorization": f"Basic {given['authorizationToken']}"}
 
 

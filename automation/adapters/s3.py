@@ -54,21 +54,21 @@ def translated(
     except ClientError as error:
         raise _meaning(error, place, foreign=foreign, listed=listed, ours=ours) from error
     except (BotoCoreError, OSError) as error:
-        raise DependencyUnavailable(f"storage did not answer for {place}: {_text(error)}") from error
+        raise DependencyUnavailable(f"storage did not respond for {place}: {_text(error)}") from error
 
 
 def _meaning(error: ClientError, place: str, *, foreign: bool, listed: bool, ours: bool) -> PlatformError:
     code = error_code(error)
     if listed and code in _CHANGED:
-        return DependencyUnavailable(f"{place} was changed while it was read; send the event again")
+        return DependencyUnavailable(f"{place} changed while it was being read; resend the event")
     if code in _NOT_THERE and not ours and (foreign or code != "NoSuchBucket"):
-        return SourceNotFound(f"there is no code at {place}; put parser.py there and send it again")
+        return SourceNotFound(f"no code found at {place}; upload parser.py there and resend the event")
     if code in _DENIED and foreign:
         return SourceDenied(
-            f"this platform may not read {place}: give its role s3:GetObject and s3:ListBucket there, "
-            "or put the code into the platform's own bucket"
+            f"the platform is not permitted to read {place}: grant its role s3:GetObject and "
+            "s3:ListBucket there, or upload the code to the platform's own bucket"
         )
-    return DependencyUnavailable(f"storage refused {place}: {_text(error)}")
+    return DependencyUnavailable(f"storage rejected the request for {place}: {_text(error)}")
 
 
 def _text(error: Exception) -> str:
@@ -188,7 +188,7 @@ class S3Store:
         with translated(place, listed=True):
             data = self._s3.get(bucket, member.place, member.version, piece.span)
         if data is None or len(data) != piece.length:
-            raise DependencyUnavailable(f"{place} was changed while it was read; send the event again")
+            raise DependencyUnavailable(f"{place} changed while it was being read; resend the event")
         return data
 
     def _folder(self, bucket: str, members: dict[str, Member]) -> Code:
@@ -212,8 +212,8 @@ class S3Store:
             found |= {key.removeprefix(folder): _listed(key, size, tag) for key, size, tag in files}
             if len(found) > self._limits.listed:
                 raise InvalidEvent(
-                    f"{folder} holds more than {self._limits.listed} files, which is the limit even with "
-                    "node_modules and the like"
+                    f"{folder} contains more than {self._limits.listed} files; this limit includes "
+                    "ignored directories such as node_modules"
                 )
         return found
 
@@ -349,7 +349,7 @@ def _translated(key: str) -> Iterator[None]:
     try:
         yield
     except (ClientError, BotoCoreError, OSError) as error:
-        raise DependencyUnavailable(f"storage failed at {key}: {_text(error)}") from error
+        raise DependencyUnavailable(f"storage request for {key} failed: {_text(error)}") from error
 
 
 # Whether the storage can hold the journals of durable runs.
@@ -371,7 +371,7 @@ class StorageConditions:
             if self._refusal is None:
                 self._refusal = self._tried()
                 if self._refusal:
-                    _LOG.warning("no new durable functions: %s", self._refusal)
+                    _LOG.warning("rejecting new durable functions: %s", self._refusal)
             return self._refusal
 
     def _tried(self) -> str:
@@ -386,6 +386,6 @@ class StorageConditions:
         if s3_contention.CREATED not in found:
             return ""
         return (
-            f"the storage {self._settings.storage.endpoint} lets several writers create the same object, or "
-            "none, so that runs would lose steps"
+            f"the storage at {self._settings.storage.endpoint} does not support conditional writes "
+            "(exactly one writer must be able to create an object), so runs would lose steps"
         )

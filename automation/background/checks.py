@@ -43,7 +43,7 @@ class Dependencies:
             async with asyncio.timeout(READY_SECONDS):
                 await asyncio.wrap_future(self._threads[name].submit(self._checks[name]))
         except TimeoutError:
-            return f"no answer within {READY_SECONDS:g} seconds"
+            return f"no response within {READY_SECONDS:g} seconds"
         except PlatformError as error:
             return error.message
         return "ok"
@@ -127,7 +127,7 @@ class TopologyRetries:
             missing = self._topology.undeclared(ours=False)
             self._is_whole = not missing
         if missing:
-            _LOG.warning("RabbitMQ lacks objects, which are declared again", extra={"kl_count": len(missing)})
+            _LOG.warning("redeclaring missing RabbitMQ objects", extra={"kl_count": len(missing)})
         for one in missing:
             if not ended():
                 self._topology.declare(one)

@@ -86,7 +86,7 @@ class DriftChecker:
         self._look(function.stack)
 
     def _looked_at(self, stack: str) -> bool:
-        with Isolated("drift cannot be looked for or healed", kl_stack=stack):
+        with Isolated("failed to detect or repair drift", kl_stack=stack):
             return self._look(stack)
         self.counts.add("failed")
         return False
@@ -109,7 +109,7 @@ class DriftChecker:
         if found and news:
             names = ", ".join(f"{one.kind} {one.name} {one.change}" for one in found)
             extra = {"kl_function": str(state.function), "kl_drift": names}
-            _LOG.warning("a function has drifted", extra=extra)
+            _LOG.warning("function has drifted", extra=extra)
         if found and self._may_heal(found):
             self._heal(state.function)
         return bool(found)
@@ -121,7 +121,7 @@ class DriftChecker:
     def _heal(self, function: FunctionId) -> None:
         if self._apply(function, DriftHeal(), ""):
             self.counts.add("healed")
-            _LOG.info("a function's drift is healed", extra={"kl_function": str(function)})
+            _LOG.info("repaired function drift", extra={"kl_function": str(function)})
 
 
 def taken(
@@ -237,11 +237,13 @@ def restoration_of(state: FunctionState, left: Remains) -> Restoration:
     build, deployment = state.build, state.deployment
     if build and build.is_live:
         if left.has_job:
-            return Restoration(action=Action.WAIT, why="it is being built")
+            return Restoration(action=Action.WAIT, why="a build is in progress")
         if build.content_hash in left.code or not build.is_inline:
-            return _with_objects(Restoration(action=Action.BUILD, why="its build was cut off"), state, left)
+            return _with_objects(
+                Restoration(action=Action.BUILD, why="its build was interrupted"), state, left
+            )
     if deployment is None:
-        return Restoration(action=Action.NONE, why="nothing of it was rolled out")
+        return Restoration(action=Action.NONE, why="it has no deployed revision")
     return _with_objects(_revision(state, deployment, left), state, left)
 
 
@@ -250,9 +252,9 @@ def _revision(state: FunctionState, deployment: Deployment, left: Remains) -> Re
     if _is_imageless(state, left):
         return _image(state, deployment, left)
     if left.gone and left.is_foreign and deployment.content_hash in left.code:
-        return _image(state, deployment, left, "its image is in the registry of another place")
+        return _image(state, deployment, left, "its image is in another environment's registry")
     if left.gone:
-        return Restoration(action=Action.HEAL, why="its objects are gone")
+        return Restoration(action=Action.HEAL, why="its Kubernetes objects are missing")
     found = describe(state)
     if rollout and left.seen:
         found["rollout"]["waits"] = left.seen.message
@@ -278,23 +280,25 @@ def _told(state: FunctionState, left: Remains) -> str:
 
 
 def _image(
-    state: FunctionState, deployment: Deployment, left: Remains, why: str = "its image is gone"
+    state: FunctionState, deployment: Deployment, left: Remains, why: str = "its image is missing"
 ) -> Restoration:
     """Return what brings back a revision without its image; of two that share the traffic the proven one."""
     proven, newer = state.serving, ""
     if proven and proven.number != deployment.number and proven.content_hash in left.code:
         back = f"kn-lambda rollback {state.function} {deployment.number}"
-        newer = f"; revision {proven.number} gets all of the traffic, and `{back}` leads to the newer one"
+        newer = (
+            f"; revision {proven.number} receives all traffic; run `{back}` to switch to the newer revision"
+        )
         deployment = proven
     if not deployment.content_hash:
-        why = f"its image was built elsewhere, and is gone: push {deployment.image} again"
+        why = f"its prebuilt image is missing: push {deployment.image} again"
         return Restoration(action=Action.IMPOSSIBLE, why=why)
     if deployment.content_hash not in left.code:
-        why = "its image is gone, and its code is not kept: deploy it again"
+        why = "its image is missing and its code is no longer stored: deploy it again"
         return Restoration(action=Action.IMPOSSIBLE, why=why)
     build = state.build
     if build and build.status is BuildStatus.FAILED and build.content_hash == deployment.content_hash:
-        why += f", and could not be built again: {build.message or build.reason}"
+        why += f", and the rebuild failed: {build.message or build.reason}"
     return Restoration(
         action=Action.BUILD,
         why=why + newer,
@@ -392,5 +396,5 @@ class Restorer:
             return self.has_image(deployment.image)
         except PlatformError as error:
             extra = {"kl_image": deployment.image, "kl_error": error.message}
-            _LOG.info("the registry does not tell whether an image exists", extra=extra)
+            _LOG.info("cannot check whether an image exists in the registry", extra=extra)
             return None

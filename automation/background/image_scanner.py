@@ -36,7 +36,7 @@ FUNCTIONS: Final = 20
 _ENDED: Final = ("Succeeded", "Failed")
 _READY: Final = datetime.timedelta(minutes=10)
 """Time that a rollout may take until the image runs."""
-_NONE: Final = Scan(status=FAILED, message="the scanner has not told of it")
+_NONE: Final = Scan(status=FAILED, message="the scanner reported no result for this image")
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -64,13 +64,13 @@ class ImageScanner:
             return self._begin()
         if pod["status"].get("phase") not in _ENDED:
             if why := obstacle(pod["status"]):
-                _LOG.warning("images that run are not scanned today", extra={"kl_error": why})
+                _LOG.warning("daily scan of deployed images skipped", extra={"kl_error": why})
                 self._parts.jobs.delete(rescan.NAME)
             return 0
         stacks = pod["metadata"]["annotations"][rescan.STACKS].split()
         found = self._reports()
         for stack in stacks:
-            with Isolated("what a scan has found is not recorded", kl_stack=stack):
+            with Isolated("failed to record a scan result", kl_stack=stack):
                 self._record(stack, found)
         self._parts.jobs.delete(rescan.NAME)
         return len(stacks)
@@ -82,7 +82,7 @@ class ImageScanner:
                 reports(provenance.whole(log, self._parts.system).decode("utf-8", "replace")) if log else {}
             )
         except ValueError as error:
-            _LOG.warning("the reports of a scan cannot be read", extra={"kl_error": str(error)})
+            _LOG.warning("failed to read scan reports", extra={"kl_error": str(error)})
             return {}
 
     def _begin(self) -> int:
@@ -152,12 +152,12 @@ class ImageScanner:
         scan = found.get(as_pods_know(image, self._parts.settings.registry_options.push_address), _NONE)
         extra = {"kl_function": str(state.function), "kl_image": image}
         if scan.status != COMPLETE:
-            _LOG.warning("an image that runs was not scanned", extra={**extra, "kl_error": scan.message})
+            _LOG.warning("deployed image was not scanned", extra={**extra, "kl_error": scan.message})
             return
         findings = counted(self._policy, scan.findings)
         if self._apply(state.function, ImageScanned(image=image, findings=findings)) and findings:
             extra["kl_findings"] = ", ".join(map(str, findings))
-            _LOG.warning("an image that runs has vulnerabilities", extra=extra)
+            _LOG.warning("deployed image has vulnerabilities", extra=extra)
 
 
 def reports(log: str) -> dict[str, Scan]:

@@ -110,10 +110,10 @@ class FunctionLogCollector:
         """Begin to read pods, each behind its last kept line. After an error the next round tries again."""
         by_function = defaultdict[FunctionId, list[Json]](list)
         for pod in pods:
-            with Isolated("a pod's log cannot be read", kl_pod=pod["metadata"]["name"]):
+            with Isolated("failed to read a pod log", kl_pod=pod["metadata"]["name"]):
                 by_function[FunctionId.labelled(pod)].append(pod)
         for function, own in by_function.items():
-            with Isolated("a pod's log cannot be read", kl_function=str(function)):
+            with Isolated("failed to read a pod log", kl_function=str(function)):
                 state, ends = self._find(function), self._ends(function, own)
                 for pod in own:
                     name = pod["metadata"]["name"]
@@ -147,7 +147,7 @@ class FunctionLogCollector:
             pods = by_function[function]
             if now or function not in self._kept_at or any(pod.is_leaving for pod in pods):
                 with (
-                    Isolated("invocations cannot be stored", kl_function=str(function)),
+                    Isolated("failed to store invocations", kl_function=str(function)),
                     _clearing([pod.calls.clear for pod in pods]),
                 ):
                     self._keep(function, [call for pod in pods for call in pod.calls.calls()])
@@ -163,7 +163,7 @@ class FunctionLogCollector:
                 by_function[pod.function].append(pod)
         for function, pods in by_function.items():
             with (
-                Isolated("failed invocations cannot be stored", kl_function=str(function)),
+                Isolated("failed to store failed invocations", kl_function=str(function)),
                 _clearing([pod.failed.clear for pod in pods]),
             ):
                 self._record(fewer(entry for pod in pods for entry in pod.failed))
@@ -219,7 +219,7 @@ class _Pod:
         if pod is None:
             return
         self._allowed = min(self._allowed + ROUND_CHARACTERS, BURST_CHARACTERS)
-        with Isolated("a pod's log cannot be read", kl_pod=self._name):
+        with Isolated("failed to read a pod log", kl_pod=self._name):
             restarts = restarts_of(pod)
             self.is_leaving |= restarts > self._restarts
             self._restarts = restarts
@@ -233,7 +233,7 @@ class _Pod:
         due = self._lines and self._lines[0].at <= now_ns(self._system) - FLUSH_SECONDS * SECOND
         if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):
             with (
-                Isolated("log lines cannot be stored", kl_function=str(self.function)),
+                Isolated("failed to store log lines", kl_function=str(self.function)),
                 _clearing([self._clear_lines]),
             ):
                 if store:
@@ -251,7 +251,7 @@ class _Pod:
         entries = list(self._failures.feed(lines))
         end = None
         if any(entry.message == PROCESS_ENDED for entry in entries):
-            with Isolated("a pod's status cannot be parsed", kl_pod=self._name):
+            with Isolated("failed to parse a pod status", kl_pod=self._name):
                 end = last_end([pod], _EPOCH)
         for entry in entries:
             message = (

@@ -72,7 +72,7 @@ class Troubles:
         found = sorted(self._parts.runs.failures(within=RECENT).items(), key=lambda each: -each[1].count)
         counts = {function: failures.count for function, failures in found}
         for function, failures in takewhile(lambda _: not ended(), found[:_LOOKED_UP]):
-            with Isolated("failed invocations cannot be read", kl_function=str(function)):
+            with Isolated("failed to read failed invocations", kl_function=str(function)):
                 counts[function] = self._unmended(function, failures)
         self.failed_calls = {function: count for function, count in counts.items() if count}
         return len(self.failed_calls)

@@ -27,8 +27,8 @@ STATUSES: Final = (PENDING, RUNNING, SUCCEEDED, FAILED)
 ENDED: Final = frozenset({SUCCEEDED, FAILED})
 
 GIVEN_UP: Final = {
-    BuildStatus.SUPERSEDED: "other content is wanted by now",
-    BuildStatus.CANCELLED: "somebody cancelled it",
+    BuildStatus.SUPERSEDED: "superseded by a newer deployment",
+    BuildStatus.CANCELLED: "cancelled on request",
 }
 
 
@@ -225,7 +225,7 @@ def load_entry(body: bytes) -> Entry:
     try:
         return Entry(**{name: value for name, value in data.items() if name in known})
     except TypeError as error:
-        raise ValueError(f"this is no entry of a build: {error}") from error
+        raise ValueError(f"invalid build record: {error}") from error
 
 
 # Stores entries and logs of builds in a bucket, whose lifecycle deletes them.
@@ -322,7 +322,7 @@ class BuiltImages:
             began_at = datetime.datetime.fromisoformat(found["began_at"])
             return BuiltImage(below_code=below_code, began_at=began_at, image=found["image"])
         except (PlatformError, ValueError, KeyError) as error:
-            _LOG.warning("earlier images are not known", extra={"kl_error": str(error)})
+            _LOG.warning("failed to look up earlier images", extra={"kl_error": str(error)})
             return None
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
@@ -337,7 +337,7 @@ class BuiltImages:
         try:
             self._objects.put(_key(new.function.third_party_id, built.below_code), body, "application/json")
         except PlatformError as error:
-            _LOG.warning("an image is not remembered", extra={"kl_error": str(error)})
+            _LOG.warning("failed to record an image for reuse", extra={"kl_error": str(error)})
 
 
 def _key(third_party_id: str, below_code: str) -> str:

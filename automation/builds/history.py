@@ -111,7 +111,7 @@ def _tried(what: str, build: Build) -> Iterator[None]:
         yield
     except (PlatformError, ValueError) as error:
         extra = {"kl_what": what, "kl_job": build.job_name, "kl_error": str(error)}
-        _LOG.warning("something of a build is not kept", extra=extra)
+        _LOG.warning("failed to store build history", extra=extra)
 
 
 def _told(state: FunctionState) -> bytes:
@@ -147,7 +147,7 @@ def _same(build: Build, other: Build | None) -> bool:
 def _given_up(function: FunctionId, build: Build, *, deleted: bool) -> Entry:
     """Return the entry of a build that is no longer in its function's record."""
     reason, message = (
-        ("deleted", "the function was deleted") if deleted else ("superseded", "another build took its place")
+        ("deleted", "the function was deleted") if deleted else ("superseded", "superseded by another build")
     )
     return replace(archive.entry_of(function, build), status=archive.FAILED, reason=reason, message=message)
 
@@ -203,7 +203,7 @@ def build_steps(build: Build, event: Event | None, now: datetime.datetime) -> It
     at = _since(build)
     if build.queued_at:
         begun = build.started_at or now
-        yield Step("wait for turn", at, begun)
+        yield Step("wait for build slot", at, begun)
         at = begun
     if ran := _ran(event):
         ended = min(max(at, ran[1]), now)
@@ -332,7 +332,7 @@ class Builds:
         if latest and latest.job_name == entry.job_name:
             return latest
         return replace(
-            entry, status=archive.FAILED, reason="superseded", message="another build took its place"
+            entry, status=archive.FAILED, reason="superseded", message="superseded by another build"
         )
 
     def _end_of_log(self, entry: Entry) -> str:

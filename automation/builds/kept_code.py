@@ -49,7 +49,7 @@ class KeptCode:
             self._remove(new.function, given_up)
         except PlatformError as error:
             extra = {"kl_function": str(new.function), "kl_error": error.message}
-            _LOG.warning("the code of a revision is not kept yet", extra=extra)
+            _LOG.warning("failed to store the code of a revision", extra=extra)
 
     def hashes(self, stack: str) -> frozenset[str]:
         """Return the hashes of the code that is kept for a stack's function."""
@@ -148,7 +148,7 @@ class CodeArchive:
         self._settings = settings
         self.limit_bytes = settings.source_limits.archive_bytes
         """Largest size of an archive."""
-        self._readers = BoundedExecutor(MOVED, _WAITING, "archives are being moved", system)
+        self._readers = BoundedExecutor(MOVED, _WAITING, "archives are being transferred", system)
 
     def place(self, function: FunctionId, sha256: str) -> Source:
         """Return the location for an archive with this digest, stored or not."""
@@ -174,14 +174,16 @@ class CodeArchive:
     def _of_revision(self, state: FunctionState, number: int) -> IO[bytes]:
         found = state.numbered(number)
         if found is None:
-            raise RevisionNotFound(f"{state.function} remembers no revision {number}")
+            raise RevisionNotFound(f"{state.function} has no revision {number} in its history")
         if not found.content_hash:
-            raise RevisionNotFound(f"revision {number} of {state.function} runs an image that others built")
+            raise RevisionNotFound(
+                f"revision {number} of {state.function} runs a prebuilt image, so it has no stored code"
+            )
         try:
             code = read_code(self._store, self._settings, state.function, found.content_hash)
         except SourceNotFound as error:
             raise RevisionNotFound(
-                f"the code of revision {number} of {state.function} is kept no more"
+                f"the code of revision {number} of {state.function} is no longer stored"
             ) from error
         with spooled(code) as context:
             return build_context.code_of(context, found.handler)

@@ -156,7 +156,7 @@ class LogFollower:
             self._let_go()
             self._failures += 1
             if self._failures >= MAX_FAILURES or self._closed:
-                raise DependencyUnavailable(f"the log cannot be read on: {error.message}") from error
+                raise DependencyUnavailable(f"cannot read the rest of the log: {error.message}") from error
             return self._nothing()
 
     def close(self) -> None:
@@ -286,7 +286,7 @@ class OpenLogs:
     def open(self, reading: Reading[_T]) -> Log[_T]:
         """Return a log that the caller closes. Raises Saturated."""
         if len(self._open) >= self._most:
-            raise Saturated(f"{self._most} logs are being read, which is the limit; come back later")
+            raise Saturated(f"{self._most} log streams are open, which is the limit; retry later")
         self._open.add(reading)
         return Log(reading, self._threads, lambda: self._open.discard(reading))
 

@@ -60,8 +60,8 @@ def places_of(event: BuildRequest, settings: AutomationSettings) -> list[Source]
         allowed = (own, naming.context_folder(*ids)) if is_upload else (own,)
         if place == naming.OWN and not f"{event.source_prefix}/".startswith(allowed):
             raise InvalidEvent(
-                f"the code's place {event.source_prefix[:_SHOWN]!r} is not allowed; allowed: {own} and "
-                "uploads for this function; put the code there"
+                f"source location {event.source_prefix[:_SHOWN]!r} is not allowed; allowed: {own} and "
+                "uploads for this function; move the code there"
             )
         return [Source(bucket=bucket, key=event.source_prefix)]
     keys = {naming.SHARED: [shared], naming.OWN_FIRST: [own, shared], naming.OWN: [own]}
@@ -253,7 +253,7 @@ def choose_runtime(
     usual = had or present or earlier[language.name]
     said = wanted(code, language, detected.entry)
     offered = sorted({*language.versions, *filter(None, [present])}, key=language_versions.order)
-    asked = " and ".join(f"{one.text} of {one.file}" for one in unsupported(offered, said))
+    asked = " and ".join(f"version {one.text} in {one.file}" for one in unsupported(offered, said))
     if all(one.accepts(usual) for one in said) or (
         last and _texts(said) == _texts(said_before(last, detected))
     ):
@@ -261,8 +261,9 @@ def choose_runtime(
     chosen = nearest(offered, usual, said)
     if chosen is None:
         raise InvalidEvent(
-            f"{' and '.join(f'{one.file} asks for {language.name} {one.text}' for one in said)}; there are "
-            f"{', '.join(offered)}: change the file, or name one by `--runtime {language.name}{usual}`"
+            f"{' and '.join(f'{one.file} requires {language.name} {one.text}' for one in said)}; "
+            f"available versions: {', '.join(offered)}; change the file, or select a version with "
+            f"`--runtime {language.name}{usual}`"
         )
     return Chosen(f"{language.name}{chosen}", asked)
 
@@ -355,7 +356,7 @@ def prepare(
 def _notes(code: Code, detected: Detected, asked: str, runtime: str) -> Iterator[str]:
     """Yield what the sender may not expect; `asked` is a version that was asked for and is not supported."""
     if asked and asked != runtime:
-        yield f"{runtime or 'the platform'} takes the place of {asked}, which is not supported any more"
+        yield f"{asked} is no longer supported; using {runtime or 'the platform default'} instead"
     if detected.language is languages.PYTHON and (unread := python.unread(code)):
         yield (
             f"the packages in {unread} are not installed: add a requirements.txt with the line `-r {unread}`"
@@ -374,8 +375,8 @@ def _context_of(function: FunctionId, build: Build, store: SourceStore, settings
         return kept_code.read_code(store, settings, function, build.content_hash)
     except SourceNotFound as error:
         raise SourceNotFound(
-            f"the code of build {build.build_id} came with its event and is not kept any more; "
-            "send the specification again, with the code in spec.source"
+            f"the inline code of build {build.build_id} is no longer stored; resend the spec with the "
+            "code in spec.source"
         ) from error
 
 
@@ -396,7 +397,7 @@ def _refuse_empty(code: Code, detected: Detected, source: Source) -> None:
     if detected.entry in code and not code.members[detected.entry].size:
         place = f"s3://{source.bucket}/{source.key}"[:_SHOWN]
         raise InvalidEvent(
-            f"{detected.entry} of {place} holds the handler, and it is empty; upload it and send it again"
+            f"the handler file {detected.entry} in {place} is empty; upload it and resend the event"
         )
 
 
@@ -450,6 +451,6 @@ def read(folder: Path) -> dict[str, bytes]:
     }
     if not files:
         raise FileNotFoundError(
-            f"{folder} holds no runtime wrapper; set RUNTIMES_FOLDER to the runtimes folder"
+            f"no runtime wrapper found in {folder}; set RUNTIMES_FOLDER to the runtimes directory"
         )
     return files

@@ -300,7 +300,7 @@ class BuildStarter:
 
     def _started(self, function: FunctionId, job_name: str) -> bool | None:
         """Start a build; return False if it is not queued any more, None to retry it in the next run."""
-        with Isolated("a build cannot begin", kl_function=str(function), kl_job=job_name):
+        with Isolated("failed to start a build", kl_function=str(function), kl_job=job_name):
             return self._start(function, job_name)
         return False
 
@@ -310,12 +310,12 @@ class BuildStarter:
             started = self._admit(function, job_name)
         except (DependencyUnavailable, StackBusy) as error:
             # Another replica may be starting it, so it keeps its capacity.
-            _LOG.info("a build cannot begin yet", extra={**extra, "kl_error": error.message})
+            _LOG.info("cannot start a build yet", extra={**extra, "kl_error": error.message})
             return None
         except PlatformError as error:
             why = "; ".join([error.message, *error.details])
-            _LOG.warning("a build cannot begin", extra={**extra, "kl_error": why})
+            _LOG.warning("failed to start a build", extra={**extra, "kl_error": why})
             return False
         if started:
-            _LOG.info("a build's turn has come", extra=extra)
+            _LOG.info("started a queued build", extra=extra)
         return started

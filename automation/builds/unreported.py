@@ -77,7 +77,7 @@ class UnreportedBuilds:
         builds, now = self._observer.builds(), self._clock()
         findings: dict[str, Finding | None] = {}
         for build in builds:
-            with Isolated("a build cannot be judged", kl_job=build.job["metadata"]["name"]):
+            with Isolated("failed to determine the result of a build", kl_job=build.job["metadata"]["name"]):
                 findings[build.job["metadata"]["uid"]] = finding(build, now)
         self._settled = self._settled.intersection(findings)
         new = {uid: found for uid, found in findings.items() if found and uid not in self._settled}
@@ -86,7 +86,7 @@ class UnreportedBuilds:
     def _settle(self, uid: str, found: Finding) -> bool:
         """Report a build if its function waits for it; say whether it was reported."""
         extra = {"kl_function": str(found.function), "kl_job": found.build.job_name}
-        with Isolated("an unreported build cannot be reported", **extra):
+        with Isolated("failed to report the result of an unreported build", **extra):
             build = self._latest_build(found.function)
             if build is None or build.job_name != found.build.job_name:
                 return False  # the Job is created before the record
@@ -96,7 +96,7 @@ class UnreportedBuilds:
             log = self._log_of(found)
             event = message(found.build, found.verdict, pod_uid=found.uid, pod_name=found.pod, log=log)
             self._observer.report(event)
-            _LOG.warning("a build that nobody had reported is reported", extra=extra)
+            _LOG.warning("reported the result of an unreported build", extra=extra)
             return True
         return False
 
@@ -107,7 +107,7 @@ class UnreportedBuilds:
         try:
             return self._observer.log(found.pod)
         except PlatformError as error:
-            _LOG.warning("a build's log cannot be read", extra={"kl_error": error.message})
+            _LOG.warning("failed to read a build log", extra={"kl_error": error.message})
             return ""
 
 
@@ -141,7 +141,7 @@ def lost(state: FunctionState, now: datetime.datetime, jobs: frozenset[str]) -> 
         assert build.lost_at is not None
         said = f"no result was received by {build.lost_at.isoformat()}"
     elif build.is_queued and build.job_name not in jobs and now - (build.queued_at or now) > _JOB_DELAY:
-        said = "the build waited for its turn, and its Job is gone"
+        said = "the build's Job was deleted while the build was queued"
     else:
         return None
     ended = Verdict(
@@ -236,9 +236,7 @@ def _of_job(job: Json, now: datetime.datetime) -> Verdict | None:
 
 def _diagnosis(job: Json, condition: Json) -> Diagnosis:
     if condition.get("reason") == "BackoffLimitExceeded" and job["spec"].get("podFailurePolicy"):
-        return Diagnosis(
-            Reason.EVICTED, "the cluster took the build's pod away twice, with its node or for others"
-        )
+        return Diagnosis(Reason.EVICTED, "the build pod was removed twice, by node loss or preemption")
     late = condition.get("reason") == "DeadlineExceeded"
-    said = condition.get("message") or condition.get("reason") or "no reason is given"
+    said = condition.get("message") or condition.get("reason") or "no reason given"
     return Diagnosis(Reason.DEADLINE if late else Reason.ERROR, f"the Job failed: {said}")

@@ -91,8 +91,12 @@ class SignedCalls:
             if "reply" in known:
                 return _loads(known, body)
             if known["until"] > now:
-                raise CallUnderWay("this call is under way; send it again, with its ids, to get its answer")
-        raise Saturated(f"this call has failed {MAX_TRIES} times; send it as a new message, with new ids")
+                raise CallUnderWay(
+                    "this invocation is still in progress; resend it with the same IDs to get its response"
+                )
+        raise Saturated(
+            f"this invocation has failed {MAX_TRIES} times; send it as a new message with new IDs"
+        )
 
     def _claim(self, key: str, marker: bytes) -> bytes | None:
         """Create the object unless it exists, and return its content.
@@ -112,7 +116,7 @@ class SignedCalls:
         try:
             self._objects.put(key, outcome, "application/octet-stream")
         except PlatformError as error:
-            _LOG.warning("the answer of a signed call is not kept", exc_info=error)
+            _LOG.warning("failed to store the response of a signed invocation", exc_info=error)
 
 
 def _is_final(reply: Reply) -> bool:
@@ -212,7 +216,7 @@ class ProcessEnds:
         with self._lock:
             for pod in pods:
                 name = pod["metadata"].get("labels", {}).get(_SERVICE, "")
-                with Isolated("a pod's status cannot be parsed", kl_pod=pod["metadata"].get("name", "")):
+                with Isolated("failed to parse a pod status", kl_pod=pod["metadata"].get("name", "")):
                     for end in ends(pod):
                         known = self._ends.setdefault(name, deque(maxlen=_EACH))
                         if end.at not in [one.at for one in known]:
@@ -295,7 +299,7 @@ class Caller:
         self._calls = InvocationSlots(CALLS, system)
         self._nested_calls = InvocationSlots(CALLS, system)
         """Slots for invocations by functions, whose own invocations hold the other slots meanwhile."""
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "calls of functions are on their way", system)
+        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "invocations are being published", system)
 
     async def take(self, call: Invocation) -> Reply:
         """Return the function's response, or return once the Broker has accepted the call.
@@ -323,17 +327,19 @@ class Caller:
         state = self._find(call.function)
         require_deployment(state)
         if not (self._durable and state.is_durable):  # sent on, the event could come back here
-            raise FunctionNotReady(f"{call.function} is not durable any more: its Trigger is about to know")
+            raise FunctionNotReady(
+                f"{call.function} is no longer durable, and its Trigger has not been updated yet"
+            )
         return self._durable.call(call, state, 0)
 
     def _take(self, call: Invocation) -> Reply:
         state = self._find(call.function)
         require_deployment(state)
         if call.waits and state.rollout and state.rollout.has_failed:
-            said = f"{call.function} does not work"
+            said = f"{call.function} is not healthy"
             raise FunctionBroken(f"{said}: {state.rollout.failure}", public=said)
         if call.meta.dry_run:
-            return nothing_planned(f"{call.meta.type} would run {call.function}, and changes nothing of it")
+            return nothing_planned(f"{call.meta.type} would invoke {call.function} without changing it")
         if self._durable and state.is_durable:
             return self._durable.call(call, state, self._seconds if call.waits else 0)
         return self._call(call, state) if call.waits else self._start(call, state.function.name)
@@ -343,10 +349,10 @@ class Caller:
         try:
             self._broker.send(messages.start(call))
         except EventRefused as error:
-            raise InvalidEvent(f"the broker does not take a call like this one: {error}") from error
+            raise InvalidEvent(f"the Broker rejected the invocation: {error}") from error
         return Reply(
             status=ACCEPTED,
-            message=f"{call.function} runs when its turn comes",
+            message=f"invocation of {call.function} queued",
             fields={"service_name": name, "invocation_id": call.invocation_id},
         )
 
@@ -364,14 +370,14 @@ class Caller:
             return _answer(call, messages.withheld(call, name, str(error), self._now()))
         except CallBrokenOff as error:
             end = self._ends.wait(call.function, now)
-            why = f"the function ended during this call: {end.why}" if end else str(error)
+            why = f"the function exited during this invocation: {end.why}" if end else str(error)
             return _answer(call, messages.broken_off(call, name, why, self._now()))
         if answered and messages.has_no_revision(answered, state):
-            raise FunctionNotReady(f"{call.function} is not ready yet: no revision of it takes calls")
+            raise FunctionNotReady(f"{call.function} is not ready yet: no revision is serving traffic")
         if answered is None:
             since = now - datetime.timedelta(seconds=RESTART_SECONDS)
             end = self._ends.wait(call.function, since, 0)
-            why = f"; it had ended and is not running again yet: {end.why}" if end and not end.is_back else ""
+            why = f"; it exited and has not restarted yet: {end.why}" if end and not end.is_back else ""
             return _answer(call, messages.late(call, name, seconds, self._now(), why))
         parts = (answered.status, answered.headers, answered.body)
         # Only a response that is no event yet has to be parsed.
@@ -384,16 +390,16 @@ class Caller:
 def require_known(state: FunctionState) -> None:
     """Raise FunctionUnknown if there is no such function."""
     if state.is_gone:
-        raise FunctionUnknown(f"there is no function {state.function}; GET /functions lists all")
+        raise FunctionUnknown(f"there is no function {state.function}; GET /functions lists all functions")
 
 
 def require_deployment(state: FunctionState) -> Deployment:
     """Return a function's deployment. Raises FunctionUnknown or FunctionNotReady if it has none."""
     require_known(state)
     if state.deployment is None:
-        raise FunctionNotReady(f"{state.function} is {state.phase}: nothing of it is rolled out yet")
+        raise FunctionNotReady(f"{state.function} is {state.phase}: it has no deployed revision yet")
     return state.deployment
 
 
 def _answer(call: Invocation, answer: FunctionAnswer) -> Reply:
-    return Reply(status="answered", message=f"{call.function} answered {answer.status}", answer=answer)
+    return Reply(status="answered", message=f"{call.function} returned {answer.status}", answer=answer)

@@ -106,7 +106,7 @@ class ForeignEvents:
         self._watcher = watcher
         self._triggers = triggers
         self._dead_letters = dead_letters
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are on their way to functions", system)
+        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are being delivered to functions", system)
 
     def is_wanted(self, event_type: str, *, holds_events: bool) -> bool:
         """Return whether an event is worth reading. Raises DependencyUnavailable."""
@@ -210,14 +210,14 @@ class ForeignEvents:
         try:
             self._dead_letters.keep(*explained({"content-type": message.content_type}, message.body, told))
         except EventRefused as error:
-            raise DependencyUnavailable(f"{why}; and its event cannot be kept: {error}") from error
+            raise DependencyUnavailable(f"{why}; the event could not be stored either: {error}") from error
 
     def _send(self, messages: Iterable[Message]) -> None:
         for message in messages:
             try:
                 self._broker.send(message)
             except EventRefused as error:
-                raise InvalidEvent(f"the broker does not take the event: {error}") from error
+                raise InvalidEvent(f"the Broker rejected the event: {error}") from error
 
 
 def untaken(event_type: str, known: Iterable[str] = ()) -> InvalidEvent:
@@ -225,8 +225,8 @@ def untaken(event_type: str, known: Iterable[str] = ()) -> InvalidEvent:
     ours = [name for name in SERVED if name.endswith(f".{event_type}")]
     near = ours[:3] or difflib.get_close_matches(event_type, known, n=3)
     meant = f" (did you mean {' or '.join(near)}?)" if near else ""
-    said = f"type: {shown(event_type)} starts no function, so it was not sent"
-    remedy = "; a function takes events by `on` in its function.yaml"
+    said = f"type: no function subscribes to {shown(event_type)}"
+    remedy = "; the event was not published; to subscribe, add the type to spec.on in function.yaml"
     return InvalidEvent(said + meant + remedy, public=None if ours else said + remedy)
 
 
@@ -292,7 +292,7 @@ def answered_events(answer: Letter, trace: Trace) -> list[Message]:
         document = json.loads(answer.body)
         found = (document["data"] if answer.structured else document)["result"]["body"]
     except (ValueError, TypeError, KeyError):
-        raise InvalidEvent(f"an answer with {HOLDS_EVENTS} has its events in result.body") from None
+        raise InvalidEvent(f"a response with {HOLDS_EVENTS} must have its events in result.body") from None
     events = found if isinstance(found, list) else [found]
     return [_answered(event, at, answer.attributes, trace) for at, event in enumerate(events)]
 
@@ -301,8 +301,7 @@ def _answered(event: Any, at: int, answer: Mapping[str, str], trace: Trace) -> M
     event_type = event.get("type") if isinstance(event, dict) else None
     if not event_type or not is_foreign(event_type):
         raise InvalidEvent(
-            f"type: {shown(event_type)} is not allowed in a function's answer; "
-            "allowed: types that are not the platform's"
+            f"type: {shown(event_type)} is not allowed in a function's response; allowed: custom event types"
         )
     made = {
         "id": identity(answer["source"], answer["source"], answer["id"], f"{at} {event_type}"),
@@ -349,7 +348,7 @@ def call_of(event: Letter, meta: EventMeta) -> Invocation:
     try:
         payload, is_bytes = _payload(event)
     except ValueError as error:
-        raise InvalidEvent(f"the event's data cannot be read: {error}") from error
+        raise InvalidEvent(f"cannot read the event data: {error}") from error
     own = {name: str(said.get(name) or attributes[name]) for name in ("id", "source", "type")}
     about = {"type": own["type"], "subject": said.get("subject") or ""}
     metadata = said.get("metadata")
@@ -371,8 +370,8 @@ def _function(attributes: Mapping[str, str]) -> FunctionId:
     third_party = source.removeprefix(start_source(""))
     if kind != START_EVENT or not third_party or third_party == source or not parser:
         raise InvalidEvent(
-            f"{shown(kind)} from {shown(source)} for {shown(parser)} names no function; allowed: "
-            f"{START_EVENT} from {start_source('THIRD_PARTY')}, with the parser's id as subject"
+            f"{shown(kind)} from {shown(source)} for {shown(parser)} does not identify a function; "
+            f"allowed: {START_EVENT} from {start_source('TENANT')}, with the function name as the subject"
         )
     return FunctionId(third_party, parser)
 
@@ -384,7 +383,7 @@ def _original(attributes: Mapping[str, str]) -> Mapping[str, Any]:
     except ValueError:
         said = None
     if not isinstance(said, Mapping):
-        raise InvalidEvent("the attribute invocation is no JSON object")
+        raise InvalidEvent("the invocation attribute is not a JSON object")
     return said
 
 

@@ -155,10 +155,12 @@ class JobRuns:
         if state.jobs is None:
             return None
         if state.is_durable:
-            raise InvalidEvent(f"{event.function} is durable: it takes the time that it needs without a Job")
+            raise InvalidEvent(
+                f"{event.function} is durable and cannot run as a Job; durable runs can be long without one"
+            )
         found = run_id(event.function, event.meta.source, event.meta.id)
         if known := self._store.find(found):
-            return _reply(found, f"the event was seen before; its run is {known.state}", known.state)
+            return _reply(found, f"duplicate event; its run is {known.state}", known.state)
         if refusal := self._queue().refusal(event.function.third_party_id):
             raise Saturated(refusal)
         limits = self._bounded(event, state.jobs)
@@ -176,7 +178,7 @@ class JobRuns:
         )
         sender = event.meta.sender.name if event.meta.sender else ""
         self._begin(state, request(call, None).body, limits, number=1, by=sender)
-        return _reply(found, f"{event.function} runs as a Job when its turn comes", WAITING)
+        return _reply(found, f"{event.function} is queued to run as a Job", WAITING)
 
     def scheduled(self, call: Invocation) -> Reply | None:
         """Start a run for a call by a schedule; None if that schedule starts none."""
@@ -207,7 +209,7 @@ class JobRuns:
         """Start a run that has ended once more, with the revision and limits that hold now."""
         state, message = self._find(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
-            raise FunctionNotReady(f"{run.function} allows no Jobs any more: add `jobs` to its specification")
+            raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
         number = run.attempts + 1
         while not self._begin(state, message, state.jobs, number=number, by=by):
             number += 1  # a Job has the name whose beginning is not recorded
@@ -265,13 +267,14 @@ class JobRuns:
         wanted, most = replace(limits, **changes), self._settings.functions.job_seconds
         if wanted.timeout_seconds > most:
             raise InvalidEvent(
-                f"job.timeoutSeconds: {wanted.timeout_seconds} is not allowed; allowed: at most {most}, "
-                "which functionJobSeconds of the environment sets"
+                f"job.timeoutSeconds: {wanted.timeout_seconds} is not allowed; allowed: at most {most} "
+                "(functionJobSeconds in the stack of the environment)"
             )
         is_gated = any(rule.is_for(event.function) for rule in self._limiting)
         if is_gated and (more := limits.exceeded_by(wanted)):
             raise InvalidEvent(
-                f"job: {'; '.join(more)}: gates look at spec.jobs of {event.function}, so raise it there",
+                f"job: {'; '.join(more)}; approval gates apply to spec.jobs of {event.function}, so raise "
+                "the limit there",
                 details=tuple(more),
             )
         return wanted
@@ -384,7 +387,7 @@ class JobRunWatcher:
 
 
 def _isolated(job: str) -> Isolated:
-    return Isolated("a run is looked after again later", kl_job=job)
+    return Isolated("failed to process a run; will retry", kl_job=job)
 
 
 class End(NamedTuple):
@@ -413,16 +416,20 @@ def end_of(job: Json, pod: Json | None, answer: Json | None) -> End:
             is_wrapped = isinstance(result, dict) and "body" in result
             return End(at, "", result=json.dumps(result["body"] if is_wrapped else result))
         error = fields["error"] if isinstance(fields.get("error"), dict) else {}
-        message = str(error.get("message") or f"the function answered {answer['status']}")
+        message = str(error.get("message") or f"the function returned {answer['status']}")
         # The runtime does not know that it runs in a Job, whose limit is another.
         message = message.replace("(spec.timeoutSeconds)", "(spec.jobs.timeoutSeconds)")
         return End(at, message, str(error.get("code", "")), may_help=answer["status"] >= RETRYABLE)
     if found["type"] == "Complete":  # its pod is gone, and the result with it
         return End(at, "")
     if found.get("reason") == "DeadlineExceeded":
-        return End(at, "the Job took longer than its time, jobs.timeoutSeconds", "TIMEOUT_ERROR")
+        return End(at, "the Job exceeded jobs.timeoutSeconds", "TIMEOUT_ERROR")
     end = last_end([pod], _EPOCH) if pod else None
-    why = f"the function's process ended: {end.why}" if end else "its pod was lost, with its node or by force"
+    why = (
+        f"the function's process exited: {end.why}"
+        if end
+        else "its pod was lost through node failure or forced deletion"
+    )
     return End(at, why, "RUNTIME_ERROR" if end else "SYSTEM_ERROR", may_help=True)
 
 

@@ -63,8 +63,10 @@ def refuse_gateway_error(name: str, response: FunctionResponse) -> None:
     if response.status not in _GATEWAY_ERRORS or "ce-type" in response.headers:
         return
     if _was_reached(response):
-        raise CallBrokenOff(f"the function's answer broke off: its gateway says {response.status}")
-    raise DependencyUnavailable(f"{name} could not be reached: its gateway says {response.status}")
+        raise CallBrokenOff(
+            f"the function's response was interrupted: the gateway returned {response.status}"
+        )
+    raise DependencyUnavailable(f"{name} could not be reached: the gateway returned {response.status}")
 
 
 def _was_reached(response: FunctionResponse) -> bool:
@@ -102,7 +104,7 @@ def answered(
         return event(call, name, status, {"result": result}, now)
     error = {
         "code": "TIMEOUT_ERROR" if status == 504 else "RUNTIME_ERROR",
-        "message": f"the function answered {status}",
+        "message": f"the function returned {status}",
         "retryable": status >= 500 or status in _LATER,
     }
     return event(call, name, status, {"error": error, "result": result}, now)
@@ -126,9 +128,9 @@ def late(
 ) -> FunctionAnswer:
     """Return the error for a call without a response in time; 0 s: the deadline was over before the call."""
     message = (
-        f"the function did not answer within {seconds:.3g} s{why}"
+        f"the function did not respond within {seconds:.3g} s{why}"
         if seconds
-        else "deadlineAt was over before the function could be called"
+        else "deadlineAt passed before the function could be invoked"
     )
     error = {"code": "TIMEOUT_ERROR", "message": message, "retryable": seconds > 0}
     return event(call, name, 504, {"error": error}, now)
@@ -151,7 +153,7 @@ def as_entry(call: Invocation, answer: FunctionAnswer, now: datetime.datetime) -
         event=Cause(id=call.meta.id, source=call.meta.source, type=call.meta.type),
         at=now,
         code=str(told.get("code", "")),
-        message=str(told.get("message", "")) or (f"the function answered {answer.status}" if failed else ""),
+        message=str(told.get("message", "")) or (f"the function returned {answer.status}" if failed else ""),
         correlation_id=call.correlation_id,
         by=call.meta.sender.name if call.meta.sender else "",
     )
@@ -291,7 +293,7 @@ class SchedulerCallbacks:
 
     def __init__(self, scheduler: GuardedSink, system: System = REAL) -> None:
         self._scheduler = scheduler
-        self._readers = BoundedExecutor(what="ends of runs are being told", system=system)
+        self._readers = BoundedExecutor(what="run results are being reported", system=system)
 
     async def report(self, run: Execution) -> None:
         """Return once the scheduler has accepted the result. Raises PlatformError."""
@@ -299,7 +301,9 @@ class SchedulerCallbacks:
         try:
             await self._readers.run(lambda: self._scheduler.send(message))
         except EventRefused as error:
-            raise InvalidEvent(f"the scheduler does not take the end of {run.context_id}: {error}") from error
+            raise InvalidEvent(
+                f"the scheduler did not accept the result of {run.context_id}: {error}"
+            ) from error
 
     def close(self) -> None:
         """Send no more reports."""

@@ -24,7 +24,7 @@ class InvocationSlots:
     def __init__(self, limit: int, system: System = REAL) -> None:
         self._slots = _SHARES * limit
         self._threads = BoundedExecutor(
-            self._slots, self._slots, "calls of functions are being waited for", system
+            self._slots, self._slots, "synchronous invocations are in progress", system
         )
         self._by_function = Counter[FunctionId]()
         self._by_tenant = Counter[str]()
@@ -34,7 +34,8 @@ class InvocationSlots:
         tenant, own = function.third_party_id, self._by_function[function]
         if own + self._by_tenant[tenant] >= self._slots - self._by_tenant.total():
             raise Saturated(
-                f"{own} calls of {function} are being waited for, which is the limit; ask again later"
+                f"{own} synchronous invocations of {function} are in progress, which is the limit; retry "
+                "later"
             )
         self._by_function[function] += 1
         self._by_tenant[tenant] += 1

@@ -93,7 +93,7 @@ class CallStatistics:
         self._system = system
         self._source = source
         self._readers = BoundedExecutor(
-            _READERS, _MAX_WAITING, "histories of calls are being asked for", system
+            _READERS, _MAX_WAITING, "invocation statistics queries are in progress", system
         )
         self._asked: dict[FunctionId | None, _Asked[Any]] = {}
         """By function; None: the day of all."""
@@ -122,7 +122,7 @@ class CallStatistics:
             return asked.answer.result()
         if asked.before:
             return asked.before
-        raise DependencyUnavailable("calls are being counted; look again in a few seconds")
+        raise DependencyUnavailable("invocation statistics are being computed; retry in a few seconds")
 
 
 class _Asked(Generic[Found]):

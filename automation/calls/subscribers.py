@@ -216,8 +216,8 @@ def told(function: FunctionId, links: Mapping[FunctionId, Link]) -> list[str]:
     also = {taken: _takers(taken, others, but=function) for taken in own.takes}
     following = {answer: _takers(answer, others) for answer in own.answers}
     return [
-        *(f"{taken} also starts {_named(names)}" for taken, names in also.items() if names),
-        *(f"its answer {answer} starts {_named(names)}" for answer, names in following.items()),
+        *(f"{taken} also triggers {_named(names)}" for taken, names in also.items() if names),
+        *(f"the returned event {answer} triggers {_named(names)}" for answer, names in following.items()),
     ]
 
 
@@ -242,11 +242,12 @@ def refuse_circle(function: FunctionId, links: Mapping[FunctionId, Link]) -> Non
         if function in following:
             steps = " → ".join(map(str, (*way, function)))
             remedy = (
-                "take other events, or write answers: {types: […], mayCircle: true} if the handler ends it"
+                "subscribe to other events, or set answers: {types: […], mayCircle: true} if the handler "
+                "ends the loop"
             )
             raise InvalidEvent(
-                f"spec.answers: these functions would start each other in a circle: {steps}; {remedy}",
-                public=f"spec.answers: {function} would start itself again; {remedy}",
+                f"spec.answers: these functions would trigger each other in a loop: {steps}; {remedy}",
+                public=f"spec.answers: {function} would trigger itself in a loop; {remedy}",
             )
         for one in following:
             del others[one]  # one way to each is enough
@@ -262,8 +263,8 @@ def next_hop(function: FunctionId, attributes: Mapping[str, str]) -> str:
     hops = int(said) if said.isascii() and said.isdecimal() and len(said) < 9 else 0
     if hops >= MOST_HOPS:
         raise InvalidEvent(
-            f"{function} is not started: {hops} functions have started each other, up to this event of type "
-            f"{attributes['type']}; they may do so in a circle"
+            f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
+            f"{hops} invocations, which may be a loop"
         )
     return str(hops + 1)
 
@@ -354,7 +355,7 @@ class SubscriptionWatcher:
     def require(self) -> None:
         """Raise DependencyUnavailable until functions are known."""
         if not self._known.is_set():
-            raise DependencyUnavailable("it is not known yet which functions take events")
+            raise DependencyUnavailable("event subscriptions have not been loaded yet")
 
     def close(self) -> None:
         """Follow no more."""
@@ -370,9 +371,9 @@ class SubscriptionWatcher:
                     self._subscribers.put(function, said)
             except DependencyUnavailable as error:
                 if not self._closed.is_set():
-                    _LOG.warning("functions' events cannot be followed", extra={"kl_error": error.message})
+                    _LOG.warning("failed to watch event subscriptions", extra={"kl_error": error.message})
             except Exception:  # a defect must not end the thread
-                _LOG.exception("functions' events cannot be followed")
+                _LOG.exception("failed to watch event subscriptions")
             if self._system.monotonic() - began > _LONGEST_WAIT_SECONDS:
                 wait = _FIRST_WAIT_SECONDS  # and no pause, in which changes would be missed
             else:

@@ -219,13 +219,15 @@ def receive(headers: Iterable[tuple[str, str]], body: bytes) -> Letter:
     structured = is_structured(content_type)
     attributes = inside(body) if structured else header_attributes(fields)
     problems = [
-        f"{name}: missing; dead letters are CloudEvents" for name in REQUIRED if not attributes.get(name)
+        f"{name}: missing; a dead letter must be a CloudEvent"
+        for name in REQUIRED
+        if not attributes.get(name)
     ]
     size = sum(len(name) + len(value.encode()) for name, value in attributes.items())
     if size > MAX_ATTRIBUTES_BYTES:
-        problems.append(f"attributes: {size} bytes in all; {MAX_ATTRIBUTES_BYTES} are allowed")
+        problems.append(f"attributes: {size} bytes in total exceeds the limit of {MAX_ATTRIBUTES_BYTES}")
     if problems:
-        raise InvalidEvent("not a dead letter that can be kept", details=tuple(problems))
+        raise InvalidEvent("invalid dead letter", details=tuple(problems))
     if "traceparent" not in attributes:
         attributes |= {name: fields[name] for name in TRACE if name in fields}
     return Letter(attributes=attributes, content_type=content_type, body=body, structured=structured)

@@ -75,7 +75,7 @@ class FolderLetters:
             staging.write_text(json.dumps(document))
             staging.replace(self._settings.folder / name)
         except OSError as error:
-            raise LettersUnavailable("the folder of dead letters cannot be written to") from error
+            raise LettersUnavailable("cannot write to the dead-letter directory") from error
 
     async def depth(self) -> int:
         return len(letters(self._settings, DeadLetterQueue.WAITING))
@@ -85,7 +85,7 @@ class FolderLetters:
 
     async def check(self) -> None:
         if not self._settings.folder.is_dir():
-            raise LettersUnavailable("the folder of dead letters is not there")
+            raise LettersUnavailable("the dead-letter directory does not exist")
 
     async def close(self) -> None:
         """See Letters."""
@@ -103,12 +103,12 @@ class FolderSessions:
         try:
             lock = (self._settings.folder / _LOCK).open("w")
         except OSError as error:
-            raise LettersUnavailable("the folder of dead letters is out of reach") from error
+            raise LettersUnavailable("cannot access the dead-letter directory") from error
         with lock:
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
-                raise QueueInUse("somebody else goes through the dead letters; try again") from None
+                raise QueueInUse("the dead-letter queue is locked by another request; retry later") from None
             yield FolderSession(self._settings, place, self._http)
 
 
@@ -146,10 +146,10 @@ class FolderSession:
         try:
             answer = self._http.request("POST", self._settings.target_url, body=body, headers=headers)
         except urllib3.exceptions.HTTPError as error:
-            raise TargetRefuses(f"the broker did not answer: {error}") from error
+            raise TargetRefuses(f"the Broker did not respond: {error}") from error
         if answer.status >= 300:
             said = answer.data[:200].decode(errors="replace")
-            raise TargetRefuses(f"the broker answered {answer.status}: {said}")
+            raise TargetRefuses(f"the Broker returned {answer.status}: {said}")
 
 
 def letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Message]:
@@ -162,7 +162,7 @@ def letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Mess
             if is_poison == (place is DeadLetterQueue.POISON):
                 found[path] = message
     except (OSError, ValueError) as error:
-        raise LettersUnavailable("the folder of dead letters cannot be read") from error
+        raise LettersUnavailable("cannot read the dead-letter directory") from error
     return found
 
 

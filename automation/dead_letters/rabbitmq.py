@@ -79,7 +79,7 @@ async def open_channel(
         )
     except RuntimeError as error:
         # The client raises only a RuntimeError if RabbitMQ has closed the connection.
-        raise ConnectionError("RabbitMQ has closed the connection") from error
+        raise ConnectionError("RabbitMQ closed the connection") from error
 
 
 class Link:
@@ -260,12 +260,12 @@ class RabbitmqLetters:
         try:
             yield
         except PublishError as error:
-            raise LettersUnavailable("no queue is bound for dead letters in RabbitMQ") from error
+            raise LettersUnavailable("no dead-letter queue is bound in RabbitMQ") from error
         except DeliveryError as error:
-            raise LettersFull("RabbitMQ's queue of dead letters has no room") from error
+            raise LettersFull("the dead-letter queue in RabbitMQ is full") from error
         except FAILURES as error:
             await self._link.drop()
-            raise LettersUnavailable("RabbitMQ failed") from error
+            raise LettersUnavailable("RabbitMQ request failed") from error
 
 
 def amqp(message: Message) -> aio_pika.Message:
@@ -292,14 +292,16 @@ class RabbitmqSessions:
         try:
             connection = await connect(self._settings.server)
         except FAILURES as error:
-            raise LettersUnavailable("RabbitMQ is out of reach") from error
+            raise LettersUnavailable("RabbitMQ is unreachable") from error
         try:
             await self._lock(connection)
             session = RabbitmqSession(connection, self._settings, queue)
             yield session
             await session.leave()
         except FAILURES as error:
-            raise LettersUnavailable("RabbitMQ failed; letters in hand are back in the queue") from error
+            raise LettersUnavailable(
+                "RabbitMQ request failed; unacknowledged dead letters were requeued"
+            ) from error
         finally:
             await connection.close()
 
@@ -314,7 +316,9 @@ class RabbitmqSessions:
                 return
             except ChannelLockedResource:
                 if asyncio.get_running_loop().time() > deadline:
-                    raise QueueInUse("somebody else goes through the dead letters; try again") from None
+                    raise QueueInUse(
+                        "the dead-letter queue is locked by another request; retry later"
+                    ) from None
             await asyncio.sleep(_RETRY_SECONDS)
 
 
@@ -356,9 +360,9 @@ class RabbitmqSession:
         try:
             await exchange.publish(amqp(message), message.routing_key, mandatory=True, timeout=ANSWER_SECONDS)
         except PublishError:
-            raise TargetRefuses(f"no queue takes events of type {message.routing_key[:128]!a}") from None
+            raise TargetRefuses(f"no queue is bound to event type {message.routing_key[:128]!a}") from None
         except DeliveryError:
-            raise TargetRefuses("the target's queue is full") from None
+            raise TargetRefuses("the target queue is full") from None
         await self.drop(held)
 
     async def drop(self, held: TakenMessage) -> None:
@@ -376,7 +380,7 @@ class RabbitmqSession:
         await self._reading.close()
 
     async def _channel(self) -> aiormq.abc.AbstractChannel:
-        assert self._reading is not None, "a letter in hand was read over it"
+        assert self._reading is not None, "the channel must be open while a dead letter is unacknowledged"
         return await self._reading.get_underlay_channel()
 
 

@@ -284,11 +284,11 @@ class DeadLetterManager:
     def _pressure(self, waiting: int, before: int, takers: int) -> str | None:
         """Return why the target should get no events now; None if it is ready."""
         if takers == 0:
-            return "nobody takes events from the target's queue"
+            return "the target queue has no consumers"
         if waiting > self._rules.most_waiting:
-            return f"{waiting} events wait at the target; {self._rules.most_waiting} are allowed"
+            return f"the target queue has {waiting} events; the limit is {self._rules.most_waiting}"
         if waiting > before + self._rules.batch:
-            return f"the target's queue grew from {before} to {waiting} events meanwhile"
+            return f"the target queue grew from {before} to {waiting} events during the replay"
         return None
 
     def _picking(self, query: Query) -> Callable[[Message], Visit]:

@@ -40,18 +40,18 @@ CATEGORIES: Final = (TRANSIENT, PERMANENT, POISON)
 """A replay may succeed; fails until something is changed; failed again after too many replays."""
 
 WORDS: Final[Mapping[str, str]] = {
-    letters.SUBSCRIBER_DOWN: "The receiver did not answer",
-    letters.TIMEOUT: "The receiver took too long",
-    letters.DEPENDENCY: "A service that the receiver needs was unavailable",
-    letters.QUEUE_FULL: "The receiver was at its limit",
-    letters.CONFLICT: "The receiver was busy with another event",
-    letters.SYSTEM: "The receiver failed",
+    letters.SUBSCRIBER_DOWN: "The subscriber did not respond",
+    letters.TIMEOUT: "The subscriber timed out",
+    letters.DEPENDENCY: "A dependency of the subscriber was unavailable",
+    letters.QUEUE_FULL: "The subscriber was overloaded",
+    letters.CONFLICT: "The subscriber was busy with another event",
+    letters.SYSTEM: "The subscriber failed",
     letters.VALIDATION: "The event was invalid",
     letters.RUNTIME: "The function's code failed",
     letters.DENIED: "The sender lacks a permission",
     letters.NOT_FOUND: "The event's subject did not exist",
     letters.OUTDATED: "The plan was outdated",
-    letters.REFUSED: "The receiver refused the event",
+    letters.REFUSED: "The subscriber rejected the event",
     letters.UNKNOWN: "The cause is unknown",
 }
 """Each cause in people's words."""
@@ -193,7 +193,8 @@ def replay(message: Message, kept: StoredLetter) -> Message:
     """
     if missing := [name for name in ("id", "source", "type") if not kept.attributes.get(name)]:
         raise NotReplayable(
-            f"{', '.join(missing)}: not in the letter, so it is no event; look at it, purge it"
+            "cannot replay this dead letter: it is not a valid CloudEvent (missing "
+            f"{', '.join(missing)}); inspect it, then purge it"
         )
     added = {REPLAYS: str(kept.replays + 1)}
     if kept.kept_at and not kept.attributes.get("time"):
@@ -299,7 +300,7 @@ def read(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozen
     `count` is the default number of letters. Raises InvalidEvent with every problem.
     """
     problems = [
-        f"{name}: not known; known are {', '.join(sorted({*_FIELDS, *also}))}"
+        f"{name}: unknown field; allowed: {', '.join(sorted({*_FIELDS, *also}))}"
         for name in fields
         if name not in _FIELDS and name not in also
     ]
@@ -310,7 +311,7 @@ def read(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozen
         count=_count(fields.get("count", count), problems),
     )
     if problems:
-        raise InvalidEvent("not a request for dead letters", details=tuple(problems))
+        raise InvalidEvent("invalid dead-letter request", details=tuple(problems))
     return query
 
 
@@ -323,7 +324,7 @@ def _fits(value: str, wanted: str) -> bool:
 
 def _filter(text: Any, problems: list[str]) -> dict[str, str]:
     if not isinstance(text, str):
-        problems.append("filter: not a text; write key=value, several of them with commas")
+        problems.append("filter: must be a string of comma-separated key=value pairs")
         return {}
     found: dict[str, str] = {}
     for part in filter(None, (part.strip() for part in text.split(","))):
@@ -331,7 +332,8 @@ def _filter(text: Any, problems: list[str]) -> dict[str, str]:
         key = _ALIASES.get(key, key)
         if not sign or key not in _KEYS:
             problems.append(
-                f"filter: {part[:80]!a} is not allowed; allowed: key=value, keys {', '.join(_KEYS)}"
+                f"filter: {part[:80]!a} is not allowed; allowed: key=value with one of the keys "
+                f"{', '.join(_KEYS)}"
             )
         elif key in _CLOSED and not any(_fits(known, value) for known in _CLOSED[key]):
             problems.append(
@@ -349,7 +351,8 @@ def _age(name: str, fields: Mapping[str, Any], problems: list[str]) -> float | N
     match = _AGE.fullmatch(text) if isinstance(text, str) else None
     if match is None:
         problems.append(
-            f"{name}: {str(text)[:80]!a} is not allowed; allowed: a number with s, m, h or d: 24h"
+            f"{name}: {str(text)[:80]!a} is not allowed; allowed: a number followed by s, m, h or d, such "
+            "as 24h"
         )
         return None
     return float(int(match[1]) * _UNITS[match[2]])

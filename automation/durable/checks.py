@@ -178,11 +178,11 @@ def _told(run: Execution, error: Mapping[str, Any]) -> str:
         return message
     kind = now.get("type", known.type)
     other = _named(kind, now["name"]) if "name" in now else f"a {_word(kind)}"
-    return f"{_named(known.type, known.name)} is {other} now"
+    return f"{_named(known.type, known.name)} is now {other}"
 
 
 def _named(kind: str, name: str) -> str:
-    return f'{_word(kind)} "{name}"' if name else f"a {_word(kind)} without a name"
+    return f'{_word(kind)} "{name}"' if name else f"an unnamed {_word(kind)}"
 
 
 def _word(kind: str) -> str:
@@ -199,15 +199,15 @@ _CHECKS: Final = 2
 """Checks at one time."""
 _AT_ONCE: Final = 20
 """Runs that are in memory, and replayed by one request."""
-_TOO_LONG: Final = Verdict(Kind.UNCHECKED, "what it has recorded is too long for a replay")
-_NOT_DURABLE: Final = Verdict(Kind.UNCHECKED, "the newest revision is not durable")
-_OTHERS_DIFFER: Final = Verdict(Kind.UNCHECKED, "others with the same steps differ")
-_CHANGED: Final = Verdict(Kind.UNCHECKED, "something has happened to it meanwhile")
+_TOO_LONG: Final = Verdict(Kind.UNCHECKED, "its history is too large to replay")
+_NOT_DURABLE: Final = Verdict(Kind.UNCHECKED, "the latest revision is not durable")
+_OTHERS_DIFFER: Final = Verdict(Kind.UNCHECKED, "runs with the same steps had different results")
+_CHANGED: Final = Verdict(Kind.UNCHECKED, "the run changed during the check")
 
-_NO_TIME: Final = Verdict(Kind.UNCHECKED, "there was no time left")
+_NO_TIME: Final = Verdict(Kind.UNCHECKED, "the check timed out")
 _OWN: Final = (_TOO_LONG, _NOT_DURABLE, _OTHERS_DIFFER, _CHANGED, _NO_TIME)
-_OPERATION: Final = r'(?:[a-z ]{1,20} "[^"]*"|a [a-z ]{1,40})'
-_RENAMED: Final = re.compile(f"{_OPERATION} is {_OPERATION} now")
+_OPERATION: Final = r'(?:[a-z ]{1,20} "[^"]*"|an? [a-z ]{1,40})'
+_RENAMED: Final = re.compile(f"{_OPERATION} is now {_OPERATION}")
 """The platform's own description of a changed step."""
 
 
@@ -240,7 +240,7 @@ class DurableChecks:
         self._system = system
         self._functions = functions
         self._find = find
-        self._threads = BoundedExecutor(_CHECKS, _CHECKS, "checks of durable runs are under way", system)
+        self._threads = BoundedExecutor(_CHECKS, _CHECKS, "durable run checks are in progress", system)
 
     async def check(self, function: FunctionId) -> dict[str, Any]:
         """Return what the newest revision makes of runs on earlier ones; of those alike some are replayed."""
@@ -322,7 +322,7 @@ class DurableChecks:
     def _newest(self, function: FunctionId) -> Deployment:
         deployment = require_deployment(self._find(function))
         if not deployment.revision:
-            raise FunctionNotReady(f"{function}: its newest revision is not ready yet; ask again")
+            raise FunctionNotReady(f"{function}: the latest revision is not ready yet; retry later")
         return deployment
 
     def _read(self, names: Sequence[str]) -> list[_Waiting]:
@@ -351,7 +351,11 @@ class DurableChecks:
         outcome = self._functions.call_revision(newest, call, within=seconds)
         answer = outcome.output if isinstance(outcome.output, dict) else {}
         if "replays" not in answer:
-            error = "it could not be reached" if outcome.is_unreached else "its image knows no replays"
+            error = (
+                "the function could not be reached"
+                if outcome.is_unreached
+                else "the function's image does not support replays"
+            )
             why = answer.get("unfit") or (outcome.error or {}).get("ErrorMessage") or error
             return {each.run.id: Verdict(Kind.UNCHECKED, why) for each in waiting}
         replays = iter(answer["replays"])

@@ -117,11 +117,11 @@ class DurableFunctions:
             run = self.executions.wait(run.id, seconds)
         if seconds and not run.is_running:
             answer = self.answer(run)
-            message = f"{call.function} answered {answer.status}"
+            message = f"{call.function} returned {answer.status}"
             return Reply(status="answered", message=message, answer=answer)
         return Reply(
             status=ACCEPTED,
-            message=f"{call.function} goes on as run {run.id}",
+            message=f"{call.function} continues as run {run.id}",
             fields={"service_name": name, "invocation_id": call.invocation_id, "run_id": run.id},
         )
 
@@ -129,7 +129,7 @@ class DurableFunctions:
         """Begin a run with the data of an earlier one, and the function as it is now; see DurableRuns."""
         former = self.executions.find(run)
         if former.is_running:
-            raise Refused("the run has not ended: cancel it first", status=409)
+            raise Refused("the run has not finished: cancel it first", status=409)
         kept = former.before(operation_of(former, step)) if step else []
         event = {
             **former.origin["event"],
@@ -151,11 +151,13 @@ class DurableFunctions:
         state = self._find(function)
         require_deployment(state)
         if _limits(state) is None:
-            raise Refused(f"{function} is not durable: add `durable: {{}}` to its specification")
+            raise Refused(f"{function} is not durable: add `durable: {{}}` to its spec")
         try:
             text = json.dumps(json.loads(payload))
         except ValueError as error:
-            raise Refused(f"The payload is no JSON: {error}", "InvalidRequestContentException") from error
+            raise Refused(
+                f"The payload is not valid JSON: {error}", "InvalidRequestContentException"
+            ) from error
         now = self._system.now()
         event_id = run_name or identity(str(function), AWS, now.isoformat(), payload)
         meta = EventMeta(
@@ -211,7 +213,7 @@ class DurableFunctions:
         except (ResponseWithheld, CallBrokenOff) as error:
             return _failure("Runtime.ExitError", str(error))
         if answered is None:
-            return _failure("Sandbox.Timedout", f"the function did not answer within {seconds:.0f} s")
+            return _failure("Sandbox.Timedout", f"the function did not respond within {seconds:.0f} s")
         return _outcome(answered, durable=durable)
 
     def longest_call(self, execution: Execution) -> float:
@@ -238,7 +240,7 @@ class DurableFunctions:
         """See Surroundings: the result goes where those of other calls go."""
         kind = {SUCCEEDED: ENDED_WELL, "STOPPED": CANCELLED}.get(execution.status, ANSWERED)
         error = execution.error or {}
-        message = str(error.get("ErrorMessage") or ("the run took too long" if kind == ANSWERED else ""))
+        message = str(error.get("ErrorMessage") or ("the run timed out" if kind == ANSWERED else ""))
         entry = replace(
             _entry(execution, kind, execution.ended_at or execution.now),
             message=message,
@@ -310,7 +312,7 @@ class DurableFunctions:
             self._broker.send(Message(body=body, content_type=STRUCTURED))
         except EventRefused as error:  # it would be refused each time
             extra = {"kl_event": said["id"], "kl_error": str(error)}
-            _LOG.error("the broker does not take the end of a durable run", extra=extra)
+            _LOG.error("the Broker did not accept the result of a durable run", extra=extra)
 
     def _beginning(self, state: FunctionState) -> dict[str, Any]:
         """Return what a run's first entry says of its function."""
@@ -382,7 +384,7 @@ def _outcome(answered: FunctionResponse, *, durable: bool) -> Outcome:
         error = error if isinstance(error, dict) else {"message": error}
         problem = {
             "ErrorType": str(error.get("code", "RUNTIME_ERROR")),
-            "ErrorMessage": str(error.get("message") or f"the function answered {answered.status}"),
+            "ErrorMessage": str(error.get("message") or f"the function returned {answered.status}"),
         }
         return Outcome(error=problem) if durable else Outcome({"Status": FAILED, "Error": problem})
     result = response.get("result", response)

@@ -94,7 +94,7 @@ class Journal:
                 return True
             if (there := self._objects.get(key)) is not None:
                 return there == body  # then the first answer was lost, and the request was sent again
-        raise DependencyUnavailable(f"the storage neither takes {key} nor has it")
+        raise DependencyUnavailable(f"storage rejected the write of {key}, but the object does not exist")
 
     def has(self, run: str) -> bool:
         """Return whether there is such a run."""
@@ -307,7 +307,7 @@ class OpenRuns:
             count = len(self.of(function))
             self._counts[function] = self._system.monotonic(), count
         if count >= MOST:
-            raise Saturated(f"{function} has {MOST} runs that have not ended, which is the limit")
+            raise Saturated(f"{function} has {MOST} unfinished runs, which is the limit")
 
 
 def _open_folder(function: FunctionId) -> str:

@@ -195,14 +195,14 @@ class Update:
     def parse(cls, data: Any) -> Self:
         """Read an update as AWS's API has it. Raises Refused."""
         if not isinstance(data, dict):
-            raise Refused("An update is an object.")
+            raise Refused("An update must be an object.")
         kind, action, payload = data.get("Type"), data.get("Action"), data.get("Payload")
         if not isinstance(data.get("Id"), str) or not 1 <= len(data["Id"]) <= 64:
-            raise Refused("Id: a text of 1 to 64 characters is required.")
+            raise Refused("Id must be a string of 1 to 64 characters.")
         if not (isinstance(kind, str) and isinstance(action, str) and action in _ACTIONS.get(kind, ())):
             raise Refused(f"Invalid action {action!r} for an operation of type {kind!r}.")
         if payload is not None and not isinstance(payload, str):
-            raise Refused("Payload is a text.")
+            raise Refused("Payload must be a string.")
         most = MAX_RESULT_BYTES if kind == EXECUTION else MAX_PAYLOAD_BYTES
         if size(payload) > most:
             raise Refused(f"{kind} payload size must be less than or equal to {most} bytes.")
@@ -232,9 +232,9 @@ def size(text: str | None) -> int:
 def checked_error(error: Any) -> Json | None:
     """Return an error as AWS's API has it. Raises Refused."""
     if error is not None and not isinstance(error, dict):
-        raise Refused("An error is an object with ErrorType and ErrorMessage.")
+        raise Refused("An error must be an object with ErrorType and ErrorMessage.")
     if untrusted_json.is_deeper_than(error, untrusted_json.MAX_DEPTH):
-        raise Refused(f"An error is nested too deeply; allowed: {untrusted_json.MAX_DEPTH} levels.")
+        raise Refused(f"The error is nested too deeply; allowed: {untrusted_json.MAX_DEPTH} levels.")
     if error and len(json.dumps(error)) > MAX_PAYLOAD_BYTES:
         raise Refused(f"Error object size must be less than {MAX_PAYLOAD_BYTES} bytes.")
     return error
@@ -246,7 +246,7 @@ _TEXTS: Final = {"name": "Name", "sub_type": "SubType", "parent_id": "ParentId"}
 def _options(kind: str, data: Json) -> Json:
     options = (kind in NAMES and data.get(f"{NAMES[kind]}Options")) or {}
     if not isinstance(options, dict):
-        raise Refused(f"{NAMES[kind]}Options is an object.")
+        raise Refused(f"{NAMES[kind]}Options must be an object.")
     if kind == WAIT:
         _seconds(options, "WaitSeconds", 1)
     if kind == STEP and data["Action"] == "RETRY":

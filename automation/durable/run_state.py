@@ -77,7 +77,9 @@ def callback_id(run: str, operation: str, secret: str) -> str:
 def run_of_callback(text: str) -> tuple[str, str]:
     """Return the run and the operation of a callback's id. Raises Refused."""
     if text.startswith(_HIDDEN):
-        raise Refused(f"{text} only stands for a callback's id; tokens with the right `operate` are shown it")
+        raise Refused(
+            f"{text} is a placeholder, not a callback ID; reading the ID requires the `operate` permission"
+        )
     try:
         run, operation, _ = base64.b64decode(text, validate=True).decode().split(".")
     except ValueError as error:
@@ -132,7 +134,7 @@ FUNCTION_DELETED: Final = {"ErrorType": "FunctionDeleted", "ErrorMessage": "the 
 """Why a run was stopped whose name another one may have: a function of the same name begins anew."""
 LONGEST_PAUSE: Final = 60.0
 """Maximum number of seconds between two tries to reach a function that is away."""
-_LOST: Final = "the service lost the call, and does not know how it ended"
+_LOST: Final = "the control plane lost track of the invocation, so its result is unknown"
 
 
 class Entry(NamedTuple):
@@ -443,7 +445,7 @@ class Execution:
         for update in [Update.parse(each) for each in updates]:
             self._bytes += size(update.payload)
             if self._bytes > MOST_BYTES:
-                raise Refused(f"A run records at most {MOST_BYTES} bytes.")
+                raise Refused(f"A run can record at most {MOST_BYTES} bytes.")
             self._update(update, targets.get(update.id))
         self._pass_time()
         self._last_request = request_digest(token, updates), before
@@ -575,7 +577,7 @@ class Execution:
 
     def _add(self, update: Update) -> Operation:
         if len(self.operations) > MOST_OPERATIONS:
-            raise Refused(f"A run has at most {MOST_OPERATIONS} operations.")
+            raise Refused(f"A run can have at most {MOST_OPERATIONS} operations.")
         self.operations[update.id] = operation = Operation(
             id=update.id,
             type=update.type,
@@ -707,7 +709,7 @@ _AWAITED: Final = (WAIT, CALLBACK, CHAINED_INVOKE)
 _NO_REQUEST: Final = ("", 0)
 _NO_OUTPUT: Final = {
     "ErrorType": "Runtime.InvalidOutput",
-    "ErrorMessage": "the handler's answer has no Status; is it wrapped with the SDK's durable_execution?",
+    "ErrorMessage": "the handler's return value has no Status; wrap it with the SDK's durable_execution",
 }
 _NOTHING_PENDING: Final = {
     "ErrorType": "Runtime.InvalidOutput",

@@ -51,9 +51,9 @@ def callback_of(run: Execution, step: str) -> Operation:
     if len(chosen) == 1:
         return chosen[0]
     if not waiting:
-        raise Refused(f"the run waits for no answer{_last_answer(run)}")
+        raise Refused(f"the run is not waiting for a callback{_last_answer(run)}")
     names = ", ".join(each.name or each.id for _, each in waiting)
-    raise Refused(f"the run waits for {len(waiting)} answers: name one of {names}")
+    raise Refused(f"the run is waiting for {len(waiting)} callbacks; specify one of {names}")
 
 
 def _last_answer(run: Execution) -> str:
@@ -209,7 +209,7 @@ def operation_of(run: Execution, step: str) -> str:
     if named:
         return named[0]
     names = ", ".join(dict.fromkeys(one.name for one in found if one.name))
-    raise Refused(f"the run has no step {step!r}; it has: {names or 'none with a name'}")
+    raise Refused(f"the run has no step {step!r}; named steps: {names or 'none'}")
 
 
 def _operations(run: Execution) -> list[Operation]:
@@ -348,7 +348,9 @@ class DurableRuns:
             CHECKPOINTS, MAX_CHECKPOINTS, "checkpoints are being recorded", system
         )
         self._readers = BoundedExecutor(READERS, MAX_READ, "durable runs are being read", system)
-        self._waiters = BoundedExecutor(2 * WAITERS, WAITERS, "ends of runs are being waited for", system)
+        self._waiters = BoundedExecutor(
+            2 * WAITERS, WAITERS, "requests are waiting for a run to finish", system
+        )
 
     async def checkpoint(self, run: str, token: str, updates: Sequence[Any]) -> Mapping[str, Any]:
         """Record what a handler has done. Waits for storage that is away, or it would be done again."""
@@ -378,7 +380,7 @@ class DurableRuns:
             try:
                 error = checked_error(json.loads(body or b"{}"))
             except (ValueError, RecursionError) as problem:
-                raise Refused(f"The error is no JSON: {problem}") from problem
+                raise Refused(f"The error is not valid JSON: {problem}") from problem
         await self._handlers.run(lambda: self._runs.answer(callback, outcome, payload, error))
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:

@@ -300,16 +300,16 @@ _SHOWN: Final = 60
 """Characters of a value."""
 
 _SETTINGS: Final[Mapping[str, tuple[str, object]]] = {
-    "min_scale": ("instances at least", FunctionArgs.min_scale),
-    "max_scale": ("instances at most", FunctionArgs.max_scale),
-    "target_concurrency": ("calls at a time that an instance aims at", FunctionArgs.target_concurrency),
-    "container_concurrency": ("calls at a time in an instance", FunctionArgs.container_concurrency),
-    "scale_down_delay_seconds": ("seconds until idle instances end", FunctionArgs.scale_down_delay_seconds),
-    "cpu_request": ("CPU of an instance", FunctionArgs.requests[0]),
-    "memory_request": ("memory of an instance", FunctionArgs.requests[1]),
-    "cpu_limit": ("CPU of an instance at most", FunctionArgs.limits[0]),
-    "memory_limit": ("memory of an instance at most", FunctionArgs.limits[1]),
-    "timeout_seconds": ("seconds for a call at most", "the platform's default"),
+    "min_scale": ("minimum replicas", FunctionArgs.min_scale),
+    "max_scale": ("maximum replicas", FunctionArgs.max_scale),
+    "target_concurrency": ("target concurrency", FunctionArgs.target_concurrency),
+    "container_concurrency": ("concurrency limit", FunctionArgs.container_concurrency),
+    "scale_down_delay_seconds": ("scale-down delay in seconds", FunctionArgs.scale_down_delay_seconds),
+    "cpu_request": ("CPU request", FunctionArgs.requests[0]),
+    "memory_request": ("memory request", FunctionArgs.requests[1]),
+    "cpu_limit": ("CPU limit", FunctionArgs.limits[0]),
+    "memory_limit": ("memory limit", FunctionArgs.limits[1]),
+    "timeout_seconds": ("timeout in seconds", "the platform default"),
 }
 """Fields of a configuration with their name for people, and the value that applies without one."""
 
@@ -319,17 +319,17 @@ def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
     before, after = _values(old), _values(new)
     for name in sorted({*before, *after}):
         if name not in after:
-            yield f"{name} goes"
+            yield f"{name} is removed"
         elif name not in before:
-            yield f"{name} is new: {after[name]}"
+            yield f"{name} is added: {after[name]}"
         elif before[name] != after[name]:
-            yield f"{name} is {after[name]} instead of {before[name]}"
+            yield f"{name} changes from {before[name]} to {after[name]}"
 
 
 def _values(configuration: Configuration) -> dict[str, str]:
     """Return the variables' values for people, and the places of those from Secrets."""
     plain = {name: _short(value) or "empty" for name, value in configuration.env}
-    return plain | {one.name: f"entry {one.key} of Secret {one.secret}" for one in configuration.secrets}
+    return plain | {one.name: f"key {one.key} of Secret {one.secret}" for one in configuration.secrets}
 
 
 def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
@@ -338,50 +338,57 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
         before, after = (getattr(one, name) for one in (old, new))
         before, after = (usual if one in (None, "") else one for one in (before, after))
         if before != after:
-            yield f"{label}: {after} instead of {before}"
+            yield f"{label} changes from {before} to {after}"
     if old.durable != new.durable:
-        days = f"runs may take {round(new.durable.timeout_seconds / 86400, 1):g} days" if new.durable else ""
-        yield f"it is durable: {days}" if new.durable else "it is no longer durable"
+        days = (
+            f"runs time out after {round(new.durable.timeout_seconds / 86400, 1):g} days"
+            if new.durable
+            else ""
+        )
+        yield f"the function is durable: {days}" if new.durable else "the function is no longer durable"
     if old.http != new.http:
-        yield f"its handler {'answers' if new.http else 'no longer answers'} requests at its address"
+        yield f"the handler {('serves' if new.http else 'no longer serves')} HTTP requests"
     if old.calls != new.calls:
         yield kept_of_calls(new.calls or Keeping())
     if new.public and old.public != new.public:
-        yield f"it is public: {callers(vars(new.public))}"
+        yield f"the function is public {callers(vars(new.public))}"
     if old.rollout != new.rollout:
-        steps = "".join(f"{step} %, then " for step in new.rollout.steps) if new.rollout else ""
-        yield f"later revisions get {steps}all traffic{'' if new.rollout else ', or as the platform has it'}"
+        steps = "".join(f"{step}%, then " for step in new.rollout.steps) if new.rollout else ""
+        yield (
+            f"new revisions receive {steps}all "
+            f"traffic{('' if new.rollout else ', unless the platform sets canary steps')}"
+        )
     if old.failures != new.failures:
-        most = f"more than {new.failures.percent} %" if new.failures else "as many as the platform has it"
-        yield f"later revisions go back if {most} of their calls fail"
+        most = f"more than {new.failures.percent}%" if new.failures else "the platform's default percentage"
+        yield f"new revisions are rolled back if {most} of their invocations fail"
 
 
 def kept_of_calls(keeping: Keeping) -> str:
     """Return what is kept of a function's calls."""
     if keeping.off:
-        return "only failed calls are kept"
-    requests = ", with their HTTP requests" if keeping.requests else ""
-    return f"its last calls are kept{requests}" + (
-        f", without {', '.join(keeping.mask)}" if keeping.mask else ""
+        return "only failed invocations are recorded"
+    requests = ", including outgoing HTTP requests" if keeping.requests else ""
+    return f"recent invocations are recorded{requests}" + (
+        f", masking {', '.join(keeping.mask)}" if keeping.mask else ""
     )
 
 
 def callers(public: Mapping[str, str]) -> str:
     """Return who may call a function from the internet, by the fields of its Public."""
-    ways = {"token_from": "a token of", "signature_from": "a signature by a key of"}
+    ways = {"token_from": "a token from", "signature_from": "a signature made with a key from"}
     needed = [f"{way} {public[name]}" for name, way in ways.items() if public.get(name)]
-    return f"for callers with {' or '.join(needed)}" if needed else "for anybody"
+    return f"for callers with {' or '.join(needed)}" if needed else "without authentication"
 
 
 def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:
     """Yield what changes in runs as Jobs."""
     if new is None and old:
-        yield "it no longer runs as a Job"
+        yield "Jobs are disabled"
     elif new and new != old:
         devices = "".join(f", {count} {name}" for name, count in new.devices)
         yield (
-            f"it may run as a Job: at most {new.timeout_seconds} s, with {new.cpu} cores and {new.memory} of "
-            f"memory{devices}, begun up to {new.tries} times"
+            f"Jobs are enabled: timeout {new.timeout_seconds} s, {new.cpu} CPU, {new.memory} of "
+            f"memory{devices}, up to {new.tries} attempts"
         )
 
 
@@ -390,21 +397,21 @@ def changed_schedules(old: Configuration, new: Configuration) -> Iterator[str]:
     before, after = ({one.name: one for one in each.schedules} for each in (old, new))
     for name in sorted({*before, *after}):
         if name not in after:
-            yield f"{name} ends"
+            yield f"{name} is removed"
         elif name not in before:
-            yield f"{name} is new: {_times(after[name])}"
+            yield f"{name} is added: {_times(after[name])}"
         elif _times(before[name]) != _times(after[name]):
-            yield f"{name}: {_times(after[name])} instead of {_times(before[name])}"
+            yield f"{name} changes from {_times(before[name])} to {_times(after[name])}"
         elif before[name] != after[name]:
             payloads = [_short(one[name].payload) for one in (after, before)]
-            yield f"{name} calls with {payloads[0]} instead of {payloads[1]}"
+            yield f"the payload of {name} changes from {payloads[1]} to {payloads[0]}"
 
 
 def changed_events(old: Configuration, new: Configuration) -> Iterator[str]:
     """Yield the events that start the function from now on, and those that do so no more."""
     before, after = ([taken(entry) for entry in json.loads(one.on or "[]")] for one in (old, new))
-    yield from (f"{text} starts it" for text in after if text not in before)
-    yield from (f"{text} does not start it any more" for text in before if text not in after)
+    yield from (f"subscribes to {text}" for text in after if text not in before)
+    yield from (f"unsubscribes from {text}" for text in before if text not in after)
 
 
 def taken(entry: Mapping[str, Any]) -> str:
@@ -416,9 +423,9 @@ def taken(entry: Mapping[str, Any]) -> str:
     }
     text = said.get("type", "any event")
     text += f" from {said['source']}" if "source" in said else ""
-    text += f" about {said['subject']}" if "subject" in said else ""
+    text += f" with subject {said['subject']}" if "subject" in said else ""
     filters = [json.dumps(each) for each in entry.get("filters", ())]
-    return text + (f" with {' and '.join(filters)}" if filters else "")
+    return text + (f" matching {' and '.join(filters)}" if filters else "")
 
 
 def _times(schedule: Schedule) -> str:
@@ -440,39 +447,42 @@ def is_web(revision: Mapping[str, Any]) -> bool:
 def kind_of(revision: Mapping[str, Any]) -> str:
     """Return what a revision does at its address."""
     if revision["handler"] == "Dockerfile":
-        return "a server of its own"
+        return "a custom server built from a Dockerfile"
     if revision["handler"] == WEB + OWN_SERVER:
-        return "a server, by its Procfile or script `start`: it answers requests, and gets events as POST /"
+        return (
+            "a server started by its Procfile or `start` script: it serves HTTP requests and "
+            "receives events as POST /"
+        )
     if revision["handler"].startswith(WEB):
-        return "a web application: it answers requests, and gets events as POST /"
+        return "a web application: it serves HTTP requests and receives events as POST /"
     if "durable" in revision["configuration"]:
-        return "a durable handler for events: it refuses requests"
+        return "a durable event handler: it rejects HTTP requests"
     if is_web(revision):
-        return "a handler for requests and events"
-    return "a handler: JSON by POST / is an event; GET, forms and other paths are requests of the web"
+        return "a handler for HTTP requests and events"
+    return "a handler: JSON sent to POST / is an event; GET, forms and other paths are HTTP requests"
 
 
 def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield what a configuration sets, with a label; what it leaves out is the environment's default."""
     least, most = found.get("min_scale"), found.get("max_scale")
     if least is not None or most is not None:
-        yield "Instances", f"at least {least or 0}" + (f", at most {most}" if most is not None else "")
+        yield "Replicas", f"minimum {least or 0}" + (f", maximum {most}" if most is not None else "")
     if limit := found.get("container_concurrency"):
-        yield "Calls at a time", f"{limit} in each instance"
+        yield "Concurrency limit", f"{limit} per replica"
     sizes = [
         found.get("cpu_limit") or found.get("cpu_request"),
         found.get("memory_limit") or found.get("memory_request"),
     ]
     if any(sizes):
-        said = [f"{sizes[0]} cores" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
-        yield "Each instance", ", ".join(filter(None, said))
+        said = [f"{sizes[0]} CPU" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
+        yield "Resources per replica", ", ".join(filter(None, said))
     if timeout := found.get("timeout_seconds"):
-        yield "A call may take", f"{timeout} s"
+        yield "Timeout", f"{timeout} s"
     if connections := found.get("connections"):
         yield "Connections", ", ".join(connections)
     if calls := found.get("calls"):
         keeping = Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
-        yield "Calls", kept_of_calls(keeping)
+        yield "Invocation history", kept_of_calls(keeping)
     if "public" in found:
         yield "Public", callers(found["public"])
     for one in found.get("schedules", ()):
@@ -481,9 +491,13 @@ def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         if name != "HANDLER_EVENT":
             yield name, str(text)
     for one in found.get("secrets", ()):
-        yield one["name"], f"from the Secret {one['secret']}, entry {one['key']}"
+        yield one["name"], f"from key {one['key']} of Secret {one['secret']}"
     if rollout := found.get("rollout"):
-        steps = ", ".join(f"{step} %" for step in (*rollout["steps"], 100))
-        pause = f"every {rollout['pause_seconds']} s" if rollout["pause_seconds"] else "when somebody says so"
-        shares = f"{steps} of the calls, {pause}" if rollout["steps"] else "all calls at once"
-        yield "New revisions get", shares
+        steps = ", ".join(f"{step}%" for step in (*rollout["steps"], 100))
+        pause = (
+            f"advancing every {rollout['pause_seconds']} s"
+            if rollout["pause_seconds"]
+            else "promoted manually"
+        )
+        shares = f"{steps} of traffic, {pause}" if rollout["steps"] else "all traffic at once"
+        yield "Rollout", shares

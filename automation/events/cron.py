@@ -134,13 +134,13 @@ def _values(field: str, least: int, greatest: int, names: Sequence[str] = ()) ->
     found: set[int] = set()
     for entry in field.split(","):
         if not (parts := _ENTRY.fullmatch(entry)):
-            raise CronError(f"{entry!r} is no number, name or range, with or without a step")
+            raise CronError(f"{entry!r} is not a number, name or range with an optional step")
         first, last = least, greatest
         if parts["low"]:
             first = _value(parts["low"], least, names)
             last = _value(parts["high"], least, names) if parts["high"] else last if parts["step"] else first
         if not least <= first <= last <= greatest:
-            raise CronError(f"{entry!r} is not within {least} to {greatest}")
+            raise CronError(f"{entry!r} is not between {least} and {greatest}")
         found.update(range(first, last + 1, int(parts["step"] or 1)))
     return frozenset(found)
 

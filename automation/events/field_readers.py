@@ -62,14 +62,15 @@ def one_of(*allowed: str) -> Syntax:
 
 BUILD_ID: Final = matching(
     r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?",
-    "1 to 63 letters, digits and '-', a letter or digit at both ends",
+    "1 to 63 letters, digits and '-', starting and ending with a letter or digit",
 )
 BUCKET: Final = Syntax(
-    "3 to 63 lower-case letters, digits, '.' and '-', a letter or digit at both ends, no '..', no IP address",
+    "3 to 63 lower-case letters, digits, '.' and '-', starting and ending with a letter or digit, "
+    "without '..', and not an IP address",
     naming.is_bucket,
 )
 OBJECT_KEY: Final = Syntax(
-    f"1 to {MAX_KEY_BYTES} bytes, relative, without '..', '\\' and control characters", is_object_key
+    f"a relative path of 1 to {MAX_KEY_BYTES} bytes, without '..', '\\' or control characters", is_object_key
 )
 IMAGE: Final = Syntax(
     "an image reference of at most 512 characters such as registry/repository:tag or "
@@ -227,7 +228,7 @@ class Fields:
             if (isinstance(contrary, bool), contrary) != (isinstance(value, bool), value):
                 self.note(
                     self.path(other),
-                    f"{shown(contrary)} contradicts {chosen} {shown(value)}; send one of them",
+                    f"{shown(contrary)} conflicts with {chosen} {shown(value)}; send only one of them",
                 )
         return value
 
@@ -275,7 +276,7 @@ class Fields:
         if value is None:
             return ()
         if not isinstance(value, list) or not all(isinstance(line, str) for line in value):
-            self.refuse(self.path(names[0]), value, "a list of texts")
+            self.refuse(self.path(names[0]), value, "a list of strings")
             return ()
         return tuple(line[:limit].encode("utf-8", "replace").decode("utf-8") for line in value[-most:])
 
@@ -311,7 +312,7 @@ def only(fields: Fields, where: str, *names: str) -> None:
     known = {spelling for name in names for spelling in spellings(name)}
     for name in fields.names - known:
         allowed = ", ".join(spellings(each)[-1] for each in names)
-        fields.note(f"{where}.{name[:64]}", f"is not known; allowed: {allowed}")
+        fields.note(f"{where}.{name[:64]}", f"unknown field; allowed: {allowed}")
 
 
 # Rules for parsing event types: each finds the function and builds the typed event.
@@ -377,19 +378,19 @@ OWNER: Final = "thirdpartyid"
 LABEL: Final = r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
 """Pattern of the values of Kubernetes' labels."""
 NAME: Final = Syntax(
-    "1 to 63 letters, digits, '.', '-' and '_', a letter or digit at both ends, no '..'",
+    "1 to 63 letters, digits, '.', '-' and '_', starting and ending with a letter or digit, without '..'",
     lambda text: re.fullmatch(LABEL, text) is not None and ".." not in text,
 )
 _PAIR: Final = Syntax(
-    f"a parser id, or `third-party/parser`, each of {NAME.allowed}",
+    f"a function name or `tenant/function`, where each name has {NAME.allowed}",
     lambda text: text.count("/") <= 1 and all(map(NAME.accepts, text.split("/"))),
 )
 _NAMESPACE: Final = Syntax(
-    f"the third party id ({NAME.allowed}); data.third_party_id or a subject `third-party/parser` say it too",
+    f"the tenant ({NAME.allowed}); alternatively, set data.third_party_id or the subject `tenant/function`",
     NAME.accepts,
 )
 _PARSER: Final = Syntax(
-    f"the parser id ({NAME.allowed}); data.parser_id or a subject `third-party/parser` say it too",
+    f"the function name ({NAME.allowed}); alternatively, set data.parser_id or the subject `tenant/function`",
     NAME.accepts,
 )
 

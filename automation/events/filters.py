@@ -80,7 +80,7 @@ def _scan(text: str) -> list[_Token]:
     while at < len(text):
         match = _TOKENS.match(text, at)
         if match is None:
-            raise InvalidExpression(f"{text[at : at + 20]!r} at character {at + 1} is not understood")
+            raise InvalidExpression(f"unexpected {text[at : at + 20]!r} at character {at + 1}")
         if kind := match.lastgroup:
             said = match[0]
             if kind == "name" and said.upper() in _WORDS:
@@ -112,8 +112,8 @@ class _Parser:
         return self._tokens[self._next]
 
     def wrong(self, wanted: str) -> InvalidExpression:
-        found = repr(self.here.text) if self.here.text else "the end"
-        return InvalidExpression(f"{found} at character {self.here.at + 1}, where {wanted} is expected")
+        found = repr(self.here.text) if self.here.text else "the end of the expression"
+        return InvalidExpression(f"expected {wanted} at character {self.here.at + 1}, found {found}")
 
     def expression(self, least: int) -> Expression:
         self._depth += 1
@@ -159,7 +159,7 @@ class _Parser:
         self._taken()
         value: Value = int(token.text) if token.kind == "integer" else _unquoted(token.text)
         if isinstance(value, int) and value > MOST + 1:
-            raise InvalidExpression(f"{token.text} is too large; integers have 32 bits")
+            raise InvalidExpression(f"{token.text} is too large for a 32-bit integer")
         return lambda _: value
 
     def _named(self) -> Expression:
@@ -183,7 +183,7 @@ class _Parser:
     def _attribute(self) -> str:
         token = self.here
         if token.kind not in ("name", "integer") or "_" in token.text:
-            raise self.wrong("an attribute's name")
+            raise self.wrong("an attribute name")
         self._taken()
         return token.text.lower()
 
@@ -196,8 +196,8 @@ class _Parser:
                 types = (*types[:-1], *[types[-1]] * (len(arguments) - len(types) + 1))
             if len(types) == len(arguments):
                 return _applied(function.run, types, function.zero, *arguments, explicit=True)
-        there = f"; there are {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
-        raise InvalidExpression(f"there is no function {name} with {len(arguments)} arguments{there}")
+        there = f"; available functions: {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
+        raise InvalidExpression(f"unknown function {name} with {len(arguments)} arguments{there}")
 
     def _list(self, *, may_be_empty: bool) -> list[Expression]:
         self._taken("(")
@@ -214,7 +214,7 @@ class _Parser:
             return _applied(lambda value: not value, (bool,), False, test)
         if sign == "LIKE":
             if self.here.kind != "text":
-                raise self.wrong("a text in quotes")
+                raise self.wrong("a quoted string")
             pattern = _pattern(_unquoted(self._taken().text))
             return _applied(lambda text: pattern.fullmatch(text) is not None, (str,), False, left)
         if sign == "IN":
@@ -450,13 +450,13 @@ class InvalidFilter(ValueError):
 def dialect(given: Any) -> Filter:
     """Return the filter of an expression of the Subscriptions API. Raises InvalidFilter."""
     if not isinstance(given, Mapping) or len(given) != 1:
-        raise InvalidFilter(f"a filter is an object with one of {', '.join(DIALECTS)}")
+        raise InvalidFilter(f"a filter must be an object with one of the keys {', '.join(DIALECTS)}")
     ((name, inner),) = given.items()
     if name in _PLAIN:
         return _plain(name, inner)
     if name in _MANY:
         if not isinstance(inner, list) or not inner:
-            raise InvalidFilter(f"{name} takes a list of filters")
+            raise InvalidFilter(f"{name} must be a list of filters")
         parts = [dialect(each) for each in inner]
         return all_of(parts) if name == "all" else lambda event: any(part(event) for part in parts)
     if name == "not":
@@ -464,19 +464,19 @@ def dialect(given: Any) -> Filter:
         return lambda event: not part(event)
     if name in _SQL:
         return _sql(name, inner)
-    raise InvalidFilter(f"{str(name)[:40]} is no filter; allowed: {', '.join(DIALECTS)}")
+    raise InvalidFilter(f"unknown filter {str(name)[:40]}; allowed: {', '.join(DIALECTS)}")
 
 
 def _plain(name: str, wanted: Any) -> Filter:
     if not isinstance(wanted, Mapping) or not wanted:
-        raise InvalidFilter(
-            f"{name} takes attributes with their values, such as {name}: {{type: order.paid}}"
-        )
+        raise InvalidFilter(f"{name} must map attributes to values, such as {name}: {{type: order.paid}}")
     for attribute, value in wanted.items():
         if not _is_attribute(attribute):
-            raise InvalidFilter(f"{name}: {str(attribute)[:40]!r} is no attribute; those are of a-z and 0-9")
+            raise InvalidFilter(
+                f"{name}: {str(attribute)[:40]!r} is not a valid attribute name; allowed: a-z and 0-9"
+            )
         if not isinstance(value, str) or not value:
-            raise InvalidFilter(f"{name}.{attribute} takes a text that is not empty")
+            raise InvalidFilter(f"{name}.{attribute} must be a non-empty string")
     return all_of([_compared(attribute, _PLAIN[name], value) for attribute, value in wanted.items()])
 
 
@@ -486,7 +486,7 @@ def _compared(attribute: str, compare: Callable[[str, str], bool], value: str) -
 
 def _sql(name: str, text: Any) -> Filter:
     if not isinstance(text, str):
-        raise InvalidFilter(f"{name} takes an expression of CloudEvents SQL as a text")
+        raise InvalidFilter(f"{name} must be a string with a CloudEvents SQL expression")
     try:
         return functools.partial(holds, compiled(text))
     except InvalidExpression as error:

@@ -68,12 +68,12 @@ from components.manifests.kept_calls import MASKS_ALLOWED, Keeping, masks
 # Parses quantities of CPU and memory, and the section `resources` of a specification.
 
 CPU: Final = matching(
-    r"[1-9][0-9]{0,6}m|(?![0.]+\Z)[0-9]{1,3}(\.[0-9]{1,3})?", "a quantity of cpu such as 250m or 1.5"
+    r"[1-9][0-9]{0,6}m|(?![0.]+\Z)[0-9]{1,3}(\.[0-9]{1,3})?", "a CPU quantity such as 250m or 1.5"
 )
 
 MEMORY: Final = matching(
     r"[1-9][0-9]{0,12}(Ki|Mi|Gi|k|M|G)?|(?!0\.0+[MG])[0-9]{1,4}\.[0-9]{1,3}(Mi|Gi|M|G)",
-    "a quantity of memory such as 256Mi or 1Gi",
+    "a memory quantity such as 256Mi or 1Gi",
 )
 
 _SMALLER: Final = {"Gi": (1024, "Mi"), "Mi": (1024, "Ki"), "G": (1000, "M"), "M": (1000, "k")}
@@ -93,10 +93,10 @@ def requests_and_limits(resources: Fields) -> dict[str, Any]:
     for what, size in (("cpu", cores), ("memory", octets)):
         least, most = found[f"{what}_request"], found[f"{what}_limit"]
         if least and most and size(least) > size(most):
-            resources.note(f"spec.resources.requests.{what}", f"{least} is more than the limit {most}")
+            resources.note(f"spec.resources.requests.{what}", f"{least} exceeds the limit {most}")
     limit = found["memory_limit"]
     if limit and octets(limit) < _LEAST_MEMORY:
-        problem = f"{limit} is {octets(limit)} bytes; give a unit, such as 512Mi"
+        problem = f"{limit} is only {octets(limit)} bytes; add a unit, such as 512Mi"
         resources.note("spec.resources.limits.memory", problem)
     return found
 
@@ -133,8 +133,10 @@ def octets_text(number: float) -> str | None:
 _OF_A_JOB: Final = ("timeout_seconds", "resources", "gpu", "devices", "node_selector", "tries")
 _DEVICES: Final = 1000
 _PART: Final = "[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?"
-_RESOURCE: Final = matching(f"{_PART}/{_PART}", "the name of a node's extended resource, such as amd.com/gpu")
-_LABEL: Final = matching("[A-Za-z0-9]([A-Za-z0-9._/-]{0,251}[A-Za-z0-9])?", "a node's label with its text")
+_RESOURCE: Final = matching(f"{_PART}/{_PART}", "an extended resource name, such as amd.com/gpu")
+_LABEL: Final = matching(
+    "[A-Za-z0-9]([A-Za-z0-9._/-]{0,251}[A-Za-z0-9])?", "a node label with a string value"
+)
 
 
 def job_limits(spec: Fields) -> JobLimits | None:
@@ -152,8 +154,8 @@ def job_start(reading: Reading) -> JobStart | Notice:
         return Notice(meta=reading.meta, kind="job.start", function=reading.function)
     payload = text_of(fields.value("payload"))
     if len(payload) > MAX_PAYLOAD_BYTES:
-        problem = f"{len(payload)} bytes are not allowed; allowed: {MAX_PAYLOAD_BYTES}"
-        fields.note("payload", f"{problem}; store them, and send where")
+        problem = f"{len(payload)} bytes exceeds the limit of {MAX_PAYLOAD_BYTES}"
+        fields.note("payload", f"{problem}; write the data to storage and send its location")
     return JobStart(
         meta=reading.meta,
         function=reading.required_function,
@@ -169,7 +171,7 @@ def _schedules(block: Fields) -> tuple[str, ...]:
     if not isinstance(names, list) or not all(
         isinstance(name, str) and re.fullmatch(LABEL, name) for name in names
     ):
-        block.refuse("spec.jobs.schedules", names, "names of schedules")
+        block.refuse("spec.jobs.schedules", names, "schedule names")
         return ()
     return tuple(sorted(set(names)))
 
@@ -196,7 +198,7 @@ def _devices(block: Fields) -> tuple[tuple[str, int], ...] | None:
         if _RESOURCE.accepts(name) and type(count) is int and 0 < count <= _DEVICES:
             found[name] = count
         else:
-            allowed = f"{_RESOURCE.allowed}, with a number from 1 to {_DEVICES}"
+            allowed = f"{_RESOURCE.allowed}, with a count from 1 to {_DEVICES}"
             block.refuse(block.path("devices"), {name: count}, allowed)
     return tuple(sorted(found.items()))
 
@@ -239,7 +241,10 @@ def requests(spec: Fields) -> dict[str, Any]:
     if http.flag("public"):
         return {"http": True, "public": Public(**guards)}
     if any(guards.values()):
-        spec.note("spec.http", "only callers from the internet show tokens or signatures; add `public: true`")
+        spec.note(
+            "spec.http",
+            "token and signature authentication apply only to public functions; add `public: true`",
+        )
     return {"http": True}
 
 
@@ -275,7 +280,7 @@ def scale(scaling: Fields) -> dict[str, Any]:
     }
     least, most = found["min_scale"], found["max_scale"] or FunctionArgs.max_scale
     if least is not None and least > most:
-        scaling.note("spec.scaling.minReplicas", f"{least} is more than maxReplicas {most}")
+        scaling.note("spec.scaling.minReplicas", f"{least} exceeds maxReplicas {most}")
     return found
 
 
@@ -286,7 +291,9 @@ def failure_limit(rollout: Fields) -> FailureLimit:
     """Read the limit of failed calls at which a revision is given up; only `percent` is required."""
     failures = section(rollout, "failures", "percent", "min_calls", "watch_seconds")
     if not failures.has("percent"):
-        failures.note(failures.path("percent"), "missing; send how many of a revision's calls may fail")
+        failures.note(
+            failures.path("percent"), "missing; send the percentage of a revision's invocations that may fail"
+        )
     percent = failures.integer("percent", minimum=1, maximum=100)
     calls = failures.integer("min_calls", minimum=1, maximum=100_000)
     seconds = failures.integer("watch_seconds", minimum=0, maximum=3600)
@@ -301,7 +308,7 @@ def rollout_policy(rollout: Fields) -> RolloutPolicy | None:
         return None
     percent, steps = rollout.integer("percent", minimum=1, maximum=99), shares(rollout, "steps")
     if rollout.has("percent") and rollout.has("steps"):
-        rollout.note("spec.rollout", "percent and steps are both there; send one of them")
+        rollout.note("spec.rollout", "percent and steps are mutually exclusive; send only one of them")
     pause = rollout.integer("pause_seconds", minimum=0, maximum=86_400)
     ready = rollout.integer("ready_within_seconds", minimum=10, maximum=3600)
     times = given(pause_seconds=pause, ready_within_seconds=ready)
@@ -312,12 +319,12 @@ def shares(fields: Fields, name: str) -> tuple[int, ...]:
     """Read the shares of the traffic that a new revision gets one after the other, in percent."""
     value = fields.value(name)
     steps = value if isinstance(value, list) else []
-    allowed = f"{shown(value)} is not allowed; allowed: percents from 1 to 99, rising"
+    allowed = f"{shown(value)} is not allowed; allowed: increasing percentages from 1 to 99"
     found = [step for step in map(whole, steps) if step is not None and 1 <= step <= 99]
     if value not in (None, steps) or len(found) < len(steps):
         fields.note(fields.path(name), allowed)
     elif any(low >= high for low, high in pairwise(found)):
-        fields.note(fields.path(name), f"{allowed}; these do not rise")
+        fields.note(fields.path(name), f"{allowed}; these values do not increase")
     return tuple(found)
 
 
@@ -333,11 +340,11 @@ MAX_ENV_BYTES: Final = 64 * 1024
 of over 128 KiB."""
 
 _VARIABLE: Final = matching(
-    r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not begin with a digit"
+    r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not start with a digit"
 )
 
 _SECRET: Final = Syntax(
-    f"the name of a Secret that begins with {SECRET_PREFIX}, as those for functions do",
+    f"the name of a function Secret, which starts with {SECRET_PREFIX}",
     lambda text: text.startswith(SECRET_PREFIX) and field_readers.OBJECT_NAME.accepts(text),
 )
 
@@ -361,17 +368,17 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
         if name in RESERVED:
             fields.note("spec.env", refusal(name))
         if name in plain or name in secrets:
-            fields.note("spec.env", f"{name} is there twice; send it once")
+            fields.note("spec.env", f"duplicate variable {name}; send it only once")
         if fields.has("value_from"):
             secrets[name] = _secret(fields, name)
         else:
             plain[name] = _text(fields, name)
     count, size = len(plain) + len(secrets), sum(len(text.encode()) for text in plain.values())
     if count > MAX_VARIABLES:
-        spec.note("spec.env", f"{count} variables are too many; allowed: {MAX_VARIABLES}")
+        spec.note("spec.env", f"{count} variables exceed the limit of {MAX_VARIABLES}")
     if size > MAX_ENV_BYTES:
-        problem = f"the values have {size} bytes in UTF-8; allowed: {MAX_ENV_BYTES} in all"
-        spec.note("spec.env", f"{problem}; put more into a file beside the code")
+        problem = f"the values total {size} bytes in UTF-8, which exceeds the limit of {MAX_ENV_BYTES}"
+        spec.note("spec.env", f"{problem}; move larger data to a file that is deployed with the code")
     return tuple(sorted(plain.items())), tuple(secrets[name] for name in sorted(secrets))
 
 
@@ -383,8 +390,8 @@ def _text(fields: Fields, name: str) -> str:
     if value is None:
         return ""
     if not isinstance(value, str) or "\x00" in value:
-        quoted = f'; write it in quotes, "{shown(value)}"' if isinstance(value, bool | int | float) else ""
-        fields.refuse(f"spec.env.{name}", value, f"text without NUL{quoted}")
+        quoted = f'; quote the value: "{shown(value)}"' if isinstance(value, bool | int | float) else ""
+        fields.refuse(f"spec.env.{name}", value, f"a string without NUL characters{quoted}")
         return ""
     return value.encode("utf-8", "replace").decode()
 
@@ -396,7 +403,7 @@ def _secret(fields: Fields, name: str) -> SecretVariable:
     key = section(reference, "secret_key_ref")
     only(key, f"spec.env.{name}.valueFrom.secretKeyRef", "name", "key")
     if fields.has("value"):
-        fields.note(f"spec.env.{name}", "value and valueFrom are both there; send one of them")
+        fields.note(f"spec.env.{name}", "value and valueFrom are mutually exclusive; send only one of them")
     return SecretVariable(
         name=name,
         secret=key.required("name", syntax=_SECRET),
@@ -422,21 +429,21 @@ _FIELDS_OF: Final[Mapping[str, tuple[str, ...]]] = {
 
 _SOURCES: Final = ("s3", "minio", "inline", "image")
 _REFUSED: Final = {
-    "git": "send the code inline, or have CI put it into the source bucket and send type s3",
-    "gcs": "put the code into the source bucket and send type s3",
+    "git": "send the code inline, or have CI upload it to the source bucket and use type s3",
+    "gcs": "upload the code to the source bucket and use type s3",
 }
 
 _HANDLER: Final = matching(
     r"(?=.{1,128}\Z)"
     r"((?:[A-Za-z0-9_][A-Za-z0-9_.-]*/)*(?:[A-Za-z0-9_][A-Za-z0-9_-]*\.)+)?[A-Za-z_][A-Za-z0-9_-]*",
-    "`module.function`, where the module may be dotted or a path, or a function's name",
+    "a function name or `module.function`, where the module is a dotted name or a path",
 )
 _TAG: Final = matching(
     r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}",
-    "1 to 128 letters, digits, '_', '.' and '-', neither '.' nor '-' first",
+    "1 to 128 letters, digits, '_', '.' and '-', not starting with '.' or '-'",
 )
 _CONNECTION: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?").fullmatch
-_TRIAL: Final = matching(r"[0-9a-f]{8}", "the id of a trial, 8 hexadecimal digits")
+_TRIAL: Final = matching(r"[0-9a-f]{8}", "a replay test ID of 8 hexadecimal digits")
 _COMMIT: Final = matching(r"[0-9a-f]{7,64}", "7 to 64 hexadecimal digits")
 _COMMIT_CHARACTERS: Final = 256
 MAX_REASON_CHARACTERS: Final = 2048
@@ -456,7 +463,7 @@ def deploy(reading: Reading) -> FunctionDeploy | FunctionRestart:
     if not fields.flag("restart"):
         return _deploy(reading, whole=True)
     if fields.value("spec") not in (None, {}):
-        fields.note("spec", "a restart changes no settings; omit spec, or omit restart")
+        fields.note("spec", "a restart cannot change settings; omit either spec or restart")
     reason = fields.prose("reason", limit=MAX_REASON_CHARACTERS)
     return FunctionRestart(meta=reading.meta, function=reading.required_function, reason=reason)
 
@@ -499,11 +506,14 @@ def service_delete(reading: Reading) -> ServiceDelete:
 def _deploy(reading: Reading, *, whole: bool) -> FunctionDeploy:
     fields = reading.fields
     if not fields.has("spec"):
-        fields.note("spec", "missing; send an object with source, runtime and what else is not the default")
+        fields.note("spec", "missing; send an object with source, runtime and any non-default settings")
     spec = section(fields, "spec", *_SECTIONS)
     source, runtime = section(spec, "source"), section(spec, "runtime")
     if whole and not spec.has("source"):
-        spec.note("spec.source", f"missing; send an object with type: {', '.join(_SOURCES)}, and its block")
+        spec.note(
+            "spec.source",
+            f"missing; send an object with a type ({', '.join(_SOURCES)}) and the block for that type",
+        )
     said = frozenset(field for name, some in _FIELDS_OF.items() if spec.has(name) for field in some)
     language, version = _runtime(runtime, required=source.value("type") == "inline")
     build = section(spec, "build", "force_rebuild", "force")
@@ -632,7 +642,11 @@ def _runtime(runtime: Fields, *, required: bool) -> tuple[str | None, str | None
     name = f"{language}{str(version).removeprefix(language)}"
     if isinstance(version, bool | dict | list) or name not in found.runtimes:
         allowed = ", ".join((*found.outdated, *found.versions))
-        quoted = "; write it in quotes, as a number loses its last zero" if isinstance(version, float) else ""
+        quoted = (
+            "; quote the version, because a number loses its trailing zero"
+            if isinstance(version, float)
+            else ""
+        )
         runtime.refuse("spec.runtime.version", version, f"{allowed}{quoted}")
     return language, name
 
@@ -643,14 +657,14 @@ def _source(source: Fields, present: bool, language: str | None) -> dict[str, An
     if not present:
         return {}
     if isinstance(kind, str) and kind in _REFUSED:
-        source.note("spec.source.type", f"{kind} is not served here; {_REFUSED[kind]}")
+        source.note("spec.source.type", f"{kind} is not supported; {_REFUSED[kind]}")
         return {}
     if not isinstance(kind, str) or kind not in _SOURCES:
         source.refuse("spec.source.type", kind, ", ".join(_SOURCES))
         return {}
     only(source, "spec.source", "type", kind)
     if not source.has(kind):
-        source.note(f"spec.source.{kind}", f"missing; type {kind} needs its block")
+        source.note(f"spec.source.{kind}", f"missing; required for type {kind}")
     block = section(source, kind)
     if kind == "image":
         return {"image": _image(block)}
@@ -681,12 +695,14 @@ def _inline(block: Fields, language: str | None) -> Mapping[str, bytes]:
     found = LANGUAGES.get(language or "")
     code, dependencies = block.value("code"), block.value("dependencies")
     if not isinstance(code, str) or not code:
-        block.refuse("spec.source.inline.code", code, "the handler's source")
+        block.refuse("spec.source.inline.code", code, "the handler's source code")
         return {}
     if isinstance(dependencies, list) and all(isinstance(each, str) for each in dependencies):
         dependencies = "".join(f"{each}\n" for each in dependencies)
     if dependencies is not None and not isinstance(dependencies, str):
-        allowed = "the text of requirements.txt, package.json or go.mod, or requirements.txt's lines"
+        allowed = (
+            "the contents of requirements.txt, package.json or go.mod, or a list of requirements.txt lines"
+        )
         block.note("spec.source.inline.dependencies", f"{shown(dependencies)} is not allowed; {allowed}")
         return {}
     if found is None:

@@ -180,7 +180,7 @@ def build_complete(reading: Reading) -> BuildComplete:
     pinned = image.partition("@")[2]
     if pinned and digest and pinned != digest:
         fields.note(
-            "image_digest", f"{shown(digest)} contradicts image_uri {shown(image)}; send equal digests"
+            "image_digest", f"{shown(digest)} conflicts with image_uri {shown(image)}; the digests must match"
         )
     return BuildComplete(
         meta=reading.meta,
@@ -315,7 +315,7 @@ def _invocation(*, waits: bool) -> Callable[[Reading], Invocation]:
         metadata, deadline = _metadata(fields)
         is_bytes = fields.flag("is_base64_encoded")
         if is_bytes and not _is_base64(payload):
-            fields.note("payload", f"{shown(payload)} is no base64, as isBase64Encoded says")
+            fields.note("payload", f"{shown(payload)} is not valid base64, but isBase64Encoded is set")
         return Invocation(
             meta=reading.meta,
             function=reading.required_function,
@@ -351,7 +351,7 @@ def _metadata(fields: Fields) -> tuple[Mapping[str, Any], datetime.datetime | No
     if found is None:
         return {}, None
     if not isinstance(found, dict) or len(json.dumps(found)) > MAX_METADATA_BYTES:
-        allowed = f"an object of at most {MAX_METADATA_BYTES} bytes; more belongs into payload"
+        allowed = f"an object of at most {MAX_METADATA_BYTES} bytes; put larger data in payload"
         fields.refuse("metadata", found, allowed)
         return {}, None
     deadline = _time(fields, "metadata.deadlineAt", found.get("deadlineAt"))
@@ -362,7 +362,7 @@ def _time(fields: Fields, name: str, value: Any) -> datetime.datetime | None:
     found = moment(value)
     if value is not None and found is None:
         text = str(value) if isinstance(value, datetime.datetime) else value
-        fields.refuse(name, text, "RFC 3339 such as 2026-01-31T12:00:00Z")
+        fields.refuse(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z")
     return found
 
 
@@ -399,8 +399,8 @@ def parse(
     rule = _RULES.get(meta.type)
     if rule is None:
         if meta.type:
-            verdict = "is sent by the platform only" if meta.type in NOT_SERVED else "is not known"
-            problems.append(f"type: {shown(meta.type)} {verdict}; allowed: {', '.join(_RULES)}")
+            reason = _explain_rejected_type(meta.type)
+            problems.append(f"type: {shown(meta.type)} {reason}; allowed: {', '.join(_RULES)}")
         raise refusal(problems)
     fields = Fields(data if isinstance(data, dict) else {}, problems)
     if not (data is None or isinstance(data, dict) or rule.any_data):
@@ -410,6 +410,15 @@ def parse(
     if problems:
         raise refusal(problems)
     return event
+
+
+def _explain_rejected_type(event_type: str) -> str:
+    """Return why a type is not accepted, as the rest of a sentence that starts with the type."""
+    if alternative := types.RESERVED.get(event_type):
+        return f"is reserved: the platform neither accepts nor sends it (see {alternative} instead)"
+    if event_type in NOT_SERVED:
+        return "is an outbound event: the platform sends it but does not accept it"
+    return "is not a known event type"
 
 
 def foreign(
@@ -464,7 +473,7 @@ def _dry_run(fields: Fields) -> bool:
         fields.refuse("dryrun", value, "true or false")
     wanted = value in (True, "true")
     if wanted and fields.has("planid"):
-        fields.note("planid", "a plan cannot be approved by a dry run; send one of dryrun and planid")
+        fields.note("planid", "a dry run cannot approve a plan; send either dryrun or planid")
     return wanted
 
 

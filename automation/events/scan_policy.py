@@ -34,7 +34,7 @@ class Finding:
     """First version with a fix; empty: none."""
 
     def __str__(self) -> str:
-        remedy = f"fixed in {self.fixed}" if self.fixed else "not fixed yet"
+        remedy = f"fixed in {self.fixed}" if self.fixed else "no fix available"
         return f"{self.id} in {' '.join(filter(None, (self.package, self.installed)))} ({remedy})"
 
 
@@ -100,12 +100,14 @@ def refusal(policy: ScanSettings, scan: Scan | None) -> Refusal | None:
     if not found:
         return None
     said = ", ".join(f"{count} {severity}" for severity, count in found.items())
-    kind = "findings with a fix" if policy.ignore_unfixed else "findings"
+    kind = "findings that have a fix" if policy.ignore_unfixed else "findings"
     worst = next(iter(counted(policy, scan.findings)), None)
     example = f", such as {worst}" if worst else ""
-    return Refusal(VULNERABILITIES, f"{said}: {policy.severity} {kind} are not rolled out here{example}")
+    return Refusal(
+        VULNERABILITIES, f"{said}: the scan policy blocks images with {policy.severity} {kind}{example}"
+    )
 
 
 def _unknown(scan: Scan | None) -> Refusal:
     why = (scan.message or "the scan failed") if scan else "no scan result was received"
-    return Refusal(NOT_SCANNED, f"images that are not scanned are not rolled out here: {why}")
+    return Refusal(NOT_SCANNED, f"the scan policy blocks unscanned images: {why}")

@@ -30,7 +30,7 @@ def is_schedule(text: str) -> bool:
 SCHEDULE: Final = Syntax("a cron schedule such as `0 3 * * mon-fri`, or @daily", is_schedule)
 _NAME: Final = matching(
     r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?",
-    "1 to 63 lower-case letters, digits and '-', a letter or digit at both ends",
+    "1 to 63 lower-case letters, digits and '-', starting and ending with a letter or digit",
 )
 
 
@@ -42,7 +42,7 @@ def _is_time_zone(text: str) -> bool:
         return False
 
 
-_TIME_ZONE: Final = Syntax("the name of a time zone such as Europe/Berlin", _is_time_zone)
+_TIME_ZONE: Final = Syntax("a time zone name such as Europe/Berlin", _is_time_zone)
 
 
 def schedules(spec: Fields) -> tuple[Schedule, ...]:
@@ -57,11 +57,11 @@ def schedules(spec: Fields) -> tuple[Schedule, ...]:
             continue
         schedule = _schedule(Fields(entry, spec.problems, f"spec.schedules[{number}]"))
         if schedule.name in found:
-            spec.note("spec.schedules", f"{schedule.name} is there twice; choose another name")
+            spec.note("spec.schedules", f"duplicate schedule name {schedule.name}; choose another name")
         found[schedule.name] = schedule
     if len(found) > MAX_SCHEDULES or sum(len(each.payload) for each in found.values()) > MAX_PAYLOAD_BYTES:
-        allowed = f"{MAX_SCHEDULES} schedules whose payloads have {MAX_PAYLOAD_BYTES} bytes together"
-        spec.note("spec.schedules", f"too much; at most {allowed}")
+        allowed = f"{MAX_SCHEDULES} schedules with {MAX_PAYLOAD_BYTES} bytes of payload in total"
+        spec.note("spec.schedules", f"too large; allowed: at most {allowed}")
     return tuple(found[name] for name in sorted(found))
 
 
@@ -136,7 +136,7 @@ def _one_of(name: str, wanted: tuple[str, ...]) -> Filter:
 MAX_ENTRIES: Final = 20
 MAX_BYTES: Final = 16 * 1024
 """Limit for all entries together: the state stores them with every revision that it keeps."""
-_ALLOWED: Final = "a list of types, or of objects with type, source, subject or filters"
+_ALLOWED: Final = "a list of event types, or of objects with type, source, subject or filters"
 
 
 def subscriptions(spec: Fields) -> str:
@@ -152,7 +152,9 @@ def subscriptions(spec: Fields) -> str:
     found = [entry for at, each in enumerate(value) if (entry := _entry(spec, f"spec.on[{at}]", each))]
     text = _written(found)
     if len(value) > MAX_ENTRIES or len(text) > MAX_BYTES:
-        spec.note("spec.on", f"too much; at most {MAX_ENTRIES} entries with {MAX_BYTES} bytes together")
+        spec.note(
+            "spec.on", f"too large; allowed: at most {MAX_ENTRIES} entries with {MAX_BYTES} bytes in total"
+        )
     return text
 
 
@@ -164,7 +166,7 @@ def answers(spec: Fields) -> str:
     fields = Fields(value if isinstance(value, dict) else {"types": value}, spec.problems, "spec.answers")
     only(fields, "spec.answers", "types", "may_circle")
     if not fields.has("types"):
-        fields.note("spec.answers.types", "missing; send the types of events that the handler returns")
+        fields.note("spec.answers.types", "missing; send the event types that the handler returns")
     types = _texts(fields, "types")
     may_circle = {"mayCircle": True} if fields.flag("may_circle") else {}
     said = {"types": [types] if isinstance(types, str) else types, **may_circle}
@@ -180,12 +182,12 @@ def _entry(spec: Fields, path: str, said: Any) -> dict[str, Any] | None:
     if isinstance(said, str):
         said = {"type": said}
     if not isinstance(said, dict):
-        spec.refuse(path, said, "a type, or an object")
+        spec.refuse(path, said, "an event type or an object")
         return None
     fields = Fields(said, spec.problems, path)
     only(fields, path, *NAMED, FILTERS)
     if not fields.has(*NAMED, FILTERS):
-        spec.note(path, "names no events; send type, source, subject or filters")
+        spec.note(path, "does not select any events; send type, source, subject or filters")
     found = {name: texts for name in NAMED if (texts := _texts(fields, name))}
     if filters := _filters(fields):
         found[FILTERS] = filters
@@ -197,18 +199,21 @@ def _texts(fields: Fields, name: str) -> Any:
     value = fields.value(name)
     texts = value if isinstance(value, list) else [] if value is None else [value]
     if isinstance(value, list) and not value:
-        fields.note(fields.path(name), "an empty list matches nothing; leave it out, or name some")
+        fields.note(fields.path(name), "an empty list matches nothing; omit it or add a value")
     for text in texts:
         if not isinstance(text, str) or not ATTRIBUTE.accepts(text):
             fields.refuse(fields.path(name), text, ATTRIBUTE.allowed)
         elif "*" in text[:-1] or text == "*":
             fields.note(
                 fields.path(name),
-                f"{shown(text)} is not allowed; '*' stands at the end, for any rest; filters can do more: "
-                f"filters: [{{cesql: \"{name} LIKE '%.paid'\"}}]",
+                f"{shown(text)} is not allowed; '*' is valid only at the end, as a prefix match; "
+                f"""for other patterns, use filters: [{{cesql: "{name} LIKE '%.paid'"}}]""",
             )
         elif name == "type" and text.rstrip("*") == START_EVENT:
-            fields.note(fields.path(name), f"{START_EVENT} starts the function that it names, without on")
+            fields.note(
+                fields.path(name),
+                f"{START_EVENT} needs no subscription: it always invokes the function that it names",
+            )
     return value
 
 

@@ -78,6 +78,15 @@ _ALL: Final = (
 TYPES: Final[Mapping[str, EventType]] = MappingProxyType({each.name: each for each in _ALL})
 """All types by name."""
 
+RESERVED: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        NEWER + "lifecycle.build.progressing": "the build log",
+        NEWER + "lifecycle.service.scaled": "Knative's metrics",
+        NEWER + "notification.audit.access": "the control plane's log",
+    }
+)
+"""Types that have a schema but are neither accepted nor sent, each with the source to use instead."""
+
 
 # Versions of event data: finds the version of an event, and converts a build.start to another.
 #
@@ -101,16 +110,19 @@ def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
     before, _, version = str(dataschema).rstrip("/").rpartition("/")
     described = before.rpartition(_PLACE)[2] if _PLACE in before else ""
     if described in TYPES and described != event_type:
-        fields.note("dataschema", f"{shown(str(dataschema))} describes another type; send {_allowed(kind)}")
+        fields.note(
+            "dataschema",
+            f"{shown(str(dataschema))} describes a different event type; allowed: {_allowed(kind)}",
+        )
     elif version not in kind.versions and (described == event_type or event_type == BUILD_START):
         fields.note(
-            "dataschema", f"{shown(str(dataschema))} names no known version; allowed: {_allowed(kind)}"
+            "dataschema", f"{shown(str(dataschema))} does not name a known version; allowed: {_allowed(kind)}"
         )
     return version if version in kind.versions else kind.versions[0]
 
 
 def _allowed(kind: EventType) -> str:
-    return f"none, or a URI whose last part is {' or '.join(kind.versions)}"
+    return f"no dataschema, or a URI whose last path segment is {' or '.join(kind.versions)}"
 
 
 def convert(data: Mapping[str, Any], source: str, target: str) -> dict[str, Any]:

@@ -48,10 +48,10 @@ class Checkpoint:
             self._document: Json = json.loads(data) if data else {"version": VERSIONS[0]}
             written = self._document.get("version")
         except (ValueError, AttributeError) as error:
-            raise CheckpointRefused(f"the state is no checkpoint: {error}") from error
+            raise CheckpointRefused(f"the state is not a valid checkpoint: {error}") from error
         if written not in VERSIONS:
             known = " and ".join(map(str, VERSIONS))
-            raise CheckpointRefused(f"the state has version {written!r}, and this release reads {known}")
+            raise CheckpointRefused(f"the state has version {written!r}, but this release supports {known}")
         self._latest: Json = (self._document.get("checkpoint") or {}).get("latest") or {}
         found: list[Json] = self._latest.get("resources") or []
         self._config = {key.removeprefix("kubernetes:"): text for key, text in config.items()}

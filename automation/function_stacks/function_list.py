@@ -181,7 +181,9 @@ def state_in(engine: DeploymentEngine, stack: str) -> FunctionState | None:
         return engine.outputs(stack).state()
     except record.UnreadableRecord as error:
         # A request for this function reports the error; here it would hide all other functions.
-        _LOG.warning("function not listed", extra={"kl_stack": stack, "kl_error": str(error)})
+        _LOG.warning(
+            "omitted an unreadable function from the list", extra={"kl_stack": stack, "kl_error": str(error)}
+        )
         return None
 
 

@@ -238,7 +238,7 @@ class Objects:
                     if pause is None or (live and "deletionTimestamp" not in live["metadata"]):
                         raise
                     self._system.sleep(pause)
-        raise AssertionError("the last try raises")
+        raise AssertionError("unreachable: the last attempt raises")
 
     def change(
         self, recorded: Json, manifest: Mapping[str, Any], writer: Writer, *, must_exist: bool = False
@@ -264,7 +264,7 @@ class Objects:
                     if not attempts_left or (isinstance(error, Invalid) and not self.is_another(recorded)):
                         raise
         if must_exist:
-            raise ObjectGone(f"{manifest['kind']} {recorded['id']} is gone")
+            raise ObjectGone(f"{manifest['kind']} {recorded['id']} no longer exists")
         return self.create(manifest, writer)
 
     def delete(self, recorded: Json, writer: Writer) -> None:
@@ -329,7 +329,7 @@ def _calling(doing: str, manifest: Mapping[str, Any]) -> Iterator[None]:
     try:
         yield
     except AlreadyExists as error:
-        advice = "it already exists, and this function has not created it; delete it, or rename the function"
+        advice = "it already exists and is not owned by this function; delete it or rename the function"
         raise ObjectRefused(f"cannot {doing} {place}: {advice}") from error
     except ApiError as error:
         raise ObjectRefused(

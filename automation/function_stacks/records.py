@@ -76,7 +76,7 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
         state = snapshot.state()
     except record.UnreadableRecord as error:
         raise DeployFailed(
-            f"the record of {function} cannot be read; was it written by a newer version?"
+            f"cannot read the record of {function}; it may have been written by a newer release"
         ) from error
     if state is None:
         return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)

@@ -143,7 +143,7 @@ class FunctionStacks:
         """Return the state that a decision was made on, if nobody else works on the stack."""
         state = self._read(ref, is_held=True)
         if state.version != expect:
-            raise StackMoved(f"stack {ref.name} was changed by another process meanwhile")
+            raise StackMoved(f"stack {ref.name} was modified concurrently by another process")
         if state.worker and state.worker["host"] != self._holder:  # `_turns` excludes our own threads
             age = self._storage.age(ref)
             if age is not None and age < state.worker.get("leaseSeconds", _UNRENEWED_SECONDS):
@@ -177,13 +177,13 @@ class FunctionStacks:
 
         def change(ref: StackRef) -> str:
             state = self._free(ref, self._read(ref, is_held=True).version)
-            return self._begin(ref, state, "objects of an interrupted update are deleted").discard(created)
+            return self._begin(ref, state, "deleted the objects of an interrupted update").discard(created)
 
         try:
             self._in_turn(stack, change)
         except PlatformError as error:
             extra = {"kl_stack": stack, "kl_error": error.message}
-            _LOG.warning("objects of an interrupted update could not be deleted yet", extra=extra)
+            _LOG.warning("failed to delete the objects of an interrupted update; will retry", extra=extra)
 
     def _in_turn(self, stack: str, change: Callable[[StackRef], str]) -> str:
         """Change a stack that no other thread, replica or program changes, and return its new version."""
@@ -198,7 +198,7 @@ class FunctionStacks:
                     if is_last or not self._storage.cancel_abandoned(ref, ABANDONED_LOCK_SECONDS):
                         raise
                     # Its holder was killed. Without this the function would wait for an operator.
-                    _LOG.warning("a lock that was left behind is broken", extra={"kl_stack": stack})
+                    _LOG.warning("removing a stale stack lock", extra={"kl_stack": stack})
         return version
 
 
@@ -208,17 +208,17 @@ def translated(stack: str) -> Iterator[None]:
     try:
         yield
     except Replaced as error:
-        raise StackMoved(f"stack {stack} was changed by another process meanwhile") from error
+        raise StackMoved(f"stack {stack} was modified concurrently by another process") from error
     except ConcurrentUpdateError as error:
         raise StackBusy(f"stack {stack} is being updated by another process") from error
     except BackendError as error:
-        said = f"the state of stack {stack} cannot be reached"
+        said = f"the state backend of stack {stack} is unreachable"
         raise DependencyUnavailable(f"{said}: {error}", public=said) from error
     except StackError as error:
-        said = f"stack {stack} cannot be updated"
+        said = f"cannot update stack {stack}"
         raise DeployFailed(f"{said}: {error}", public=said) from error
     except ObjectGone as error:
-        raise ResourceGone(f"stack {stack} cannot be updated: {error}") from error
+        raise ResourceGone(f"cannot update stack {stack}: {error}") from error
     except ObjectRefused as error:
         said = f"the update of stack {stack} failed"
         if error.is_unavailable:

@@ -174,7 +174,7 @@ class Update:
             if one["type"] in self._program.observed and name not in changed:
                 self._confirm_lease()
                 if not self._objects.is_there(one):
-                    raise ObjectGone(f"{one['inputs']['kind']} {one['id']} is gone")
+                    raise ObjectGone(f"{one['inputs']['kind']} {one['id']} no longer exists")
 
     def _write(self, steps: Sequence[Planned]) -> None:
         """Create and change objects. A request is recorded as pending until it has a response."""

@@ -93,7 +93,7 @@ def describe_widening(before: FunctionState, after: FunctionState) -> str:
         return f"the function becomes public, {protection} authentication"
     if _ANONYMOUS in _credentials(new):
         return "the public address no longer requires authentication"
-    return "the public address accepts tokens or signing keys that it rejects now"
+    return "the public address will accept tokens or signing keys that it currently rejects"
 
 
 def restores_credentials(before: FunctionState, after: FunctionState) -> bool:

@@ -62,9 +62,9 @@ def find_problem(mapping: Json, list_objects: ListObjects, now: datetime.datetim
     is_too_long = lacks_certificate and len(host) > MAX_CERTIFICATE_HOST
     if is_too_long:
         message = (
-            f"the host has {len(host)} characters, and Knative issues certificates for at most "
-            f"{MAX_CERTIFICATE_HOST}; with functionLongHosts set to shorten in the environment's stack, "
-            "a restart gives the function a shorter one"
+            f"the host name has {len(host)} characters, but Knative issues certificates for at most "
+            f"{MAX_CERTIFICATE_HOST}; to get a shorter one, set functionLongHosts to shorten in the "
+            "environment's stack and restart the function"
         )
     elif lacks_certificate:
         message = next(filter(None, _issuance_messages(host, list_objects)), message)
@@ -93,9 +93,10 @@ def check_host_length(state: FunctionState, settings: FunctionSettings) -> list[
     can_shorten = len(public_host(name, domain, shorten=True)) <= MAX_CERTIFICATE_HOST
     remedy = f"set functionLongHosts to {SHORTEN}" if can_shorten else "set a shorter functionDomain"
     return [
-        f"spec.http.public: the host {host} has {len(host)} characters, and Knative issues certificates for "
-        f"at most {MAX_CERTIFICATE_HOST}; choose a shorter function name, or {remedy} in the environment's "
-        f"stack; if the gateway has a wildcard certificate, set functionLongHosts to {KEEP}"
+        f"spec.http.public: the host name {host} has {len(host)} characters, but Knative issues "
+        f"certificates for at most {MAX_CERTIFICATE_HOST}; choose a shorter function name, or {remedy} in "
+        "the environment's stack; if the gateway has a wildcard certificate, set functionLongHosts to "
+        f"{KEEP}"
     ]
 
 

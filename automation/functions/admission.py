@@ -24,12 +24,12 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
     ]
     if event.configuration.schedules and not settings.triggers:
         problems.append(
-            "spec.schedules: this environment has no Knative Eventing, whose PingSources run schedules; "
-            "leave them out, and send invoke.scheduled from a CronJob"
+            "spec.schedules: schedules require Knative Eventing (PingSource), which this environment "
+            "does not use; remove them and send invoke.scheduled from a CronJob"
         )
     known = {each.name for each in event.configuration.schedules}
     if event.jobs and "schedules" in event.said and (strange := set(event.jobs.schedules) - known):
-        problems.append(f"spec.jobs.schedules: {', '.join(sorted(strange))} is none of spec.schedules")
+        problems.append(f"spec.jobs.schedules: {', '.join(sorted(strange))} not found in spec.schedules")
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
 
@@ -41,7 +41,7 @@ def with_own_image(event: BuildComplete, settings: AutomationSettings) -> BuildC
     """
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
-        raise InvalidEvent(f"image_uri {image!r} is not in {repository}, where this platform's images are")
+        raise InvalidEvent(f"image_uri {image!r} is not in the platform's repository {repository}")
     if builds.identified(event) or settings.build.source_place != naming.OWN:
         return event
     tag = image.partition("@")[0]
@@ -61,7 +61,7 @@ def _images(image: str, function: FunctionId, settings: AutomationSettings) -> l
         image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in ends)) for prefix in allowed
     ):
         return [f"spec.source.image: {problem}" for problem in _others_code(image, function, settings)]
-    return [f"spec.source.image: {image!r} is not allowed; allowed: images of {', '.join(allowed)}"]
+    return [f"spec.source.image: {image!r} is not allowed; allowed: images from {', '.join(allowed)}"]
 
 
 def _others_code(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
@@ -74,8 +74,8 @@ def _others_code(image: str, function: FunctionId, settings: AutomationSettings)
         return []
     own = naming.function_name(*ids).removeprefix(naming.FUNCTION)
     return [
-        f"{image!r} is not allowed; allowed in {repository}: tags of builds of {function}, such as "
-        f"{own}-0123abcd, without a digest; push images of your own to another repository"
+        f"{image!r} is not allowed; allowed in {repository}: build tags of {function} without a digest, "
+        f"such as {own}-0123abcd; push your own images to another repository"
     ]
 
 
@@ -84,8 +84,8 @@ def _endpoint(endpoint: str, settings: AutomationSettings) -> list[str]:
     if not endpoint or _host(endpoint) == _host(ours):
         return []
     return [
-        f"spec.source.minio.endpoint: {endpoint!r} is not this platform's storage, "
-        f"{ours or 'S3 of its region'}; leave endpoint out, and put the code there"
+        f"spec.source.minio.endpoint: {endpoint!r} is not the platform's storage "
+        f"({ours or 'S3 in its region'}); omit endpoint and upload the code to that storage"
     ]
 
 
@@ -94,14 +94,17 @@ def _failures(configuration: Configuration, settings: AutomationSettings) -> lis
     limit = configuration.failures
     if settings.functions.prometheus_uri or limit is None or limit.percent == NO_LIMIT:
         return []
-    return ["spec.rollout.failures: calls are not counted here; leave it out, or set functionPrometheusUri"]
+    return [
+        "spec.rollout.failures: this environment has no invocation metrics; remove the setting, or "
+        "set functionPrometheusUri"
+    ]
 
 
 def _secrets(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
     prefix = naming.secret_prefix(event.function.third_party_id) if settings.functions.own_secrets else ""
     return [
-        f"spec.env.{each.name}: the Secret {each.secret!r} is not allowed; allowed: Secrets of third party "
-        f"{event.function.third_party_id}, whose names begin with {prefix}"
+        f"spec.env.{each.name}: Secret {each.secret!r} is not allowed; allowed: Secrets of tenant "
+        f"{event.function.third_party_id}, whose names start with {prefix}"
         for each in event.configuration.secrets
         if not each.secret.startswith(prefix)
     ]
@@ -115,8 +118,8 @@ def _connections(event: FunctionDeploy, settings: AutomationSettings) -> list[st
         return []
     known = ", ".join([FUNCTIONS, *allowed])
     return [
-        f"spec.connections: {', '.join(sorted(unknown))} is not known here; known: {known}; "
-        "whoever runs the environment adds others, by functionConnections in its stack"
+        f"spec.connections: unknown connection {', '.join(sorted(unknown))}; available: {known}; an "
+        "operator can add connections with functionConnections in the environment's stack"
     ]
 
 

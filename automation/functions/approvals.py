@@ -232,14 +232,17 @@ def refusal(sender: Sender, plan_id: str, waiting: PendingApproval | None, rules
     """
     if waiting is None and rules:
         names = ", ".join(rules)
-        return f"{plan_id} trips {names}; send the event without planid for approval by another sender"
+        return (
+            f"{plan_id} requires approval (gates: {names}); send the event without planid so that "
+            "another sender can approve it"
+        )
     if waiting is None:
-        why = f"this token has no right to deploy, and {plan_id} does not wait for approval"
+        why = f"this token lacks the deploy permission, and {plan_id} is not pending approval"
         return "" if sender.deploys else why
     if not sender.approves:
-        return f"this token has no right to approve, and {plan_id} waits for approval"
+        return f"this token lacks the approve permission, and {plan_id} is pending approval"
     if are_one_person((sender.name, *sender.also), (waiting.by, *waiting.senders)):
-        return f"{plan_id} needs approval by another sender: {sender.name} sent its event"
+        return f"{plan_id} must be approved by another sender: {sender.name} requested the change"
     return ""
 
 
@@ -320,12 +323,12 @@ def after(before: FunctionState, decided: FunctionState, now: datetime.datetime)
     if parked is None or decided == before:
         return decided
     if was := replaced(before, decided):
-        by = f"{parked.type} {parked.id}, which waits for approval, took its place"
+        by = f"superseded by {parked.type} {parked.id}, which is pending approval"
         return _ended(decided, was, Ending(status=SUPERSEDED, reason=by), now, now)
     if desired_at != before.desired_at and desired_at is not None and desired_at >= parked.time:
         if _is_carried_out(parked, decided):
             return replace(decided, parked=None)
-        by = f"{decided.handled[-1].type} {decided.handled[-1].id} took its place"
+        by = f"superseded by {decided.handled[-1].type} {decided.handled[-1].id}"
         return _ended(decided, parked, Ending(status=SUPERSEDED, reason=by), now, now)
     wanted = basis(decided)
     if is_basis(parked.base_version):
@@ -351,7 +354,7 @@ def superseded_reply(parked: PendingApproval | None, meta: EventMeta) -> Reply |
         return None
     if meta.time is None or meta.time >= parked.time:
         return None
-    message = f"event {parked.id} of {parked.time.isoformat()} is later, and waits for approval"
+    message = f"a newer event ({parked.id}, {parked.time.isoformat()}) is pending approval"
     return Reply(status="skipped", message=message, fields={"event_id": meta.id, "plan_id": parked.plan_id})
 
 
@@ -361,8 +364,8 @@ def answer(planned: Reply, parked: PendingApproval) -> Reply:
     gates, expires_at = shown["gates"], shown["expires_at"]
     names = ", ".join(parked.rules)
     message = (
-        f"{parked.type} was not carried out: its plan trips {names}; "
-        f"approve it until {expires_at} by sending it with planid {parked.plan_id}"
+        f"{parked.type} is pending approval (gates: {names}); to approve it, resend it with planid "
+        f"{parked.plan_id} before {expires_at}"
     )
     fields = {**planned.fields, "gates": gates, "expires_at": expires_at}
     return Reply(status=PARKED, message=message, fields=fields, kind=PLAN)

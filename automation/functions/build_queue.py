@@ -97,15 +97,16 @@ class BuildQueue:
     def refusal(self, third_party_id: str) -> str | None:
         """Return the reason why the queue takes no further build of a third party; None if it does."""
         own, everybody = self.waiting[third_party_id], self.waiting.total()
-        counts = f"{self.running.total()} {self.what} run, {self.limits.running} are allowed"
+        counts = f"{self.running.total()} {self.what} running (limit {self.limits.running})"
         if not _below(own, self.limits.third_party_waiting):
             whose = (
-                f"{own} {self.what} of third party {third_party_id} wait, {self.limits.third_party_waiting}"
+                f"tenant {third_party_id} has {own} {self.what} queued (limit "
+                f"{self.limits.third_party_waiting})"
             )
-            return f"{whose} are allowed; {counts}; send the event again later"
+            return f"the queue is full: {whose}; {counts}; retry later"
         if not _below(everybody, self.limits.waiting):
-            allowed = f"{everybody} {self.what} wait, {self.limits.waiting} are allowed"
-            return f"{allowed}; {counts}; send the event again later"
+            allowed = f"{everybody} {self.what} queued (limit {self.limits.waiting})"
+            return f"the queue is full: {allowed}; {counts}; retry later"
         return None
 
     def admissible(self, passed_over: Container[str] = ()) -> tuple[BuildJob, ...]:

@@ -72,7 +72,7 @@ def start(transition: Transition) -> Decision:
     if _cancelled_before(state, transition.build_request):
         return replies.cancelled_before(state, transition.meta)
     prepared = transition.request.build
-    assert prepared is not None, "the code is read before the decision"
+    assert prepared is not None, "the code must be read before the decision"
     state = replace(configured(transition, prepared.event), handler=prepared.named)
     state = replace(
         state,
@@ -122,7 +122,7 @@ def begin(transition: Transition) -> Decision:
         started_at=transition.now,
         lost_at=_lost_at(transition.now, turn.deadline_seconds),
     )
-    apply = ApplyStack(message=f"{turn.job_name}: its turn has come")
+    apply = ApplyStack(message=f"{turn.job_name}: started from the queue")
     return replace(state, build=begun), (apply,)
 
 
@@ -165,16 +165,14 @@ def _as_before(code: CodeRequest, event: BuildStart, state: FunctionState) -> Co
     """Return a retry's code, whose missing fields are taken from the build that it repeats."""
     build = state.build
     if build is None:
-        raise InvalidEvent(f"{state.function} has had no build that could be tried again; send build.start")
+        raise InvalidEvent(f"{state.function} has no build to retry; send build.start")
     if lost := state.numbered(event.revision):
         if lost.build_id == build.build_id:
             event = replace(event, language=build.language or None, runtime=build.runtime or None)
         return replace(code, event=event, repeated=_build_of(lost, build))
     if event.build_id not in (None, build.build_id):
         said = f"build_id: {event.build_id!r} is not the latest build of {state.function}"
-        raise InvalidEvent(
-            f"{said}, which is {build.build_id!r}; only that one can be tried again", public=said
-        )
+        raise InvalidEvent(f"{said}; only the latest build, {build.build_id!r}, can be retried", public=said)
     is_same_language = event.language in (None, build.language)
     repeated = replace(
         event,
@@ -280,7 +278,9 @@ def refuse_unscanned(policy: ScanSettings, scan: scan_policy.Scan | None, image:
     """Raise InvalidEvent if the scan policy refuses an image that was built elsewhere."""
     refused = scan_policy.refusal(policy, scan)
     if refused:
-        raise InvalidEvent(f"{image}: {refused.message}; have it built here, or set scanMissing to allow")
+        raise InvalidEvent(
+            f"{image}: {refused.message}; build the image on the platform, or set scanMissing to allow"
+        )
 
 
 _LOG_CHARACTERS: Final = 4096
@@ -487,7 +487,7 @@ def see_scan(transition: Transition) -> Decision:
     if seen.findings == known.findings:
         return state, ()
     exposure = replace(known, findings=seen.findings) if seen.findings else None
-    message = f"{len(seen.findings)} vulnerabilities are known of the image that runs"
+    message = f"the deployed image has {len(seen.findings)} known vulnerabilities"
     return replace(state, exposure=exposure), (ApplyStack(message=message),)
 
 
@@ -524,7 +524,7 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
             raise InvalidEvent(f"spec.env: {refusal(min(taken))}")
         if configuration.durable and (configuration.http or configuration.public):
             raise InvalidEvent(
-                "spec.http: a durable function answers no requests; take `durable` or `http` away"
+                "spec.http: a durable function cannot serve HTTP requests; remove `durable` or `http`"
             )
         if configuration.durable and not present(state).durable and transition.request.not_durable:
             raise InvalidEvent(f"spec.durable: {transition.request.not_durable}")

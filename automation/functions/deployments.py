@@ -77,8 +77,8 @@ def _configuration(transition: Transition, event: FunctionDeploy) -> Decision:
     if build and build.is_live:
         return transition.commit(state, replies.configured(state.function, build))
     raise InvalidEvent(
-        f"{state.function} is {transition.state.phase}: there is nothing to configure; "
-        "send spec.source with spec.runtime, or build it with build.start"
+        f"cannot configure {state.function}: it is {transition.state.phase}; send spec.source with "
+        "spec.runtime, or build it with build.start"
     )
 
 
@@ -90,7 +90,7 @@ def restart(transition: Transition) -> Decision:
     """
     state, running, rollout = transition.state, transition.state.deployment, transition.state.rollout
     if running is None:
-        raise InvalidEvent(f"{state.function} is {state.phase}: there is nothing to restart; deploy it first")
+        raise InvalidEvent(f"cannot restart {state.function}: it is {state.phase}; deploy it first")
     is_canary = rollout is not None and any(0 < share < 100 for share in (rollout.percent, *rollout.steps))
     again = replace(running, restored=0, reason=transition.reason or "restart")
     state = rollouts.deployed(transition, state, again, at_once=not is_canary)
@@ -188,17 +188,13 @@ def bring_back(transition: Transition) -> Decision:
     event, state = transition.event(FunctionRollback), transition.state
     was = state.removed if state.phase is Phase.DELETED else None
     if was is None or event.revision != str(was.deployment.number):
-        remedy = (
-            f"a rollback to revision {was.deployment.number} brings it back" if was else "deploy it again"
-        )
-        raise InvalidEvent(
-            f"{state.function} is {state.phase}: there is no revision to roll back to; {remedy}"
-        )
+        remedy = f"roll back to revision {was.deployment.number} to restore it" if was else "deploy it again"
+        raise InvalidEvent(f"cannot roll back {state.function}: it is {state.phase}; {remedy}")
     there = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
     there = replace(
         there, jobs=was.jobs, from_file=was.from_file, wary=was.wary, strict_wrappers=was.strict_wrappers
     )
-    again = replace(was.deployment, restored=0, reason=transition.reason or "brought back")
+    again = replace(was.deployment, restored=0, reason=transition.reason or "restored after deletion")
     state = rollouts.deployed(transition, revisions.specified(there, again), again)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 
@@ -208,7 +204,7 @@ def bring_back(transition: Transition) -> Decision:
 
 def reconcile(transition: Transition) -> Decision:
     """Apply the recorded state again."""
-    return transition.state, (ApplyStack(message="the objects are reconciled with the record"),)
+    return transition.state, (ApplyStack(message="reconciled the objects with the recorded state"),)
 
 
 def see_drift(transition: Transition) -> Decision:
@@ -219,7 +215,7 @@ def see_drift(transition: Transition) -> Decision:
     if state.deployment is None or seen.resources == known.resources:
         return state, ()
     drift = replace(known, resources=seen.resources) if seen.resources else None
-    message = f"drift was found: {drift.names}" if drift else "what had drifted is in order again"
+    message = f"drift detected: {drift.names}" if drift else "drift resolved"
     return replace(state, drift=drift), (ApplyStack(message=message),)
 
 
@@ -230,7 +226,7 @@ def heal_drift(transition: Transition) -> Decision:
     drift = state.drift or Drift(found_at=transition.now, resources=stimulus.resources)
     if state.deployment is None or not (drift.resources or stimulus.renew):
         return state, ()
-    message = f"drift is healed: {drift.names}" if drift.resources else "present settings are applied"
+    message = f"drift repaired: {drift.names}" if drift.resources else "applied the current settings"
     apply = ApplyStack(message=message, restore=True)
     if not drift.resources:
         return state, (apply,)

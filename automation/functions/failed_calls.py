@@ -95,7 +95,7 @@ def may_go_on(run: Mapping[str, Any], serving: Container[int], now: datetime.dat
 def message_of(run: Mapping[str, Any]) -> str:
     """Return the first line of a run's error."""
     error = run["error"] or {}
-    return str(error.get("message") or error.get("code") or "It failed").strip().partition("\n")[0]
+    return str(error.get("message") or error.get("code") or "Unknown error").strip().partition("\n")[0]
 
 
 def frame_of(run: Mapping[str, Any]) -> Mapping[str, Any] | None:

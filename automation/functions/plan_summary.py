@@ -57,7 +57,7 @@ def summary(
         known = old.configuration if old else own
         lines += _code(old, new, code, rebuilt=decided is not then)
         if decided.reuse and decided is not then:
-            lines.append(Line(about="build", text="none: the image is an earlier one with other code"))
+            lines.append(Line(about="build", text="not needed: an earlier image is reused with the new code"))
         for about, changed in _CHANGES.items():
             lines += [Line(about=about, text=text) for text in changed(known, new.configuration)]
         lines += [
@@ -66,7 +66,7 @@ def summary(
     lines += [*_rights(plan), *_cost(plan, new.configuration if new else None), *_runs(then, plan)]
     if plan.steps and not lines:
         objects = [f"{step.kind} {step.id or step.name}" for step in plan.steps]
-        lines = [Line(about="objects", text=f"{_some(objects)}: the platform writes them anew")]
+        lines = [Line(about="objects", text=f"{_some(objects)}: reapplied by the platform")]
     return tuple(lines)
 
 
@@ -103,21 +103,21 @@ def _traffic(before: FunctionState, then: FunctionState) -> Iterator[Line]:
     old, new = before.deployment, then.deployment
     if new is None:
         if old:
-            text = f"the function, with revision {old.number}"
-            runs = "; its runs that wait are cancelled, others go on to their end" if before.jobs else ""
+            text = f"the function (revision {old.number})"
+            runs = "; queued runs are cancelled, and running ones finish" if before.jobs else ""
             yield Line(about="deletes", text=text + runs, attention=True)
         return
     name = f"revision {new.number}"
     if old and old.number == new.number:
         if _share(then.rollout) != _share(before.rollout):
-            yield Line(about="traffic", text=f"{name} takes {_split(before.rollout, then.rollout)}")
+            yield Line(about="traffic", text=f"{name} receives {_split(before.rollout, then.rollout)}")
         return
-    first = "" if old else ", the first one,"
-    yield Line(about="traffic", text=f"{name}{first} takes {_split(then.rollout, then.rollout)}")
+    first = "" if old else " (the first revision)"
+    yield Line(about="traffic", text=f"{name}{first} receives {_split(then.rollout, then.rollout)}")
     stable = then.rollout.stable if then.rollout else 0
     if old and stable not in (0, old.number):
-        rest = "no more of it" if old.ready_at else "none, as it is not ready yet"
-        yield Line(about="traffic", text=f"revision {old.number} gets {rest}")
+        rest = "no more traffic" if old.ready_at else "no traffic, because it is not ready yet"
+        yield Line(about="traffic", text=f"revision {old.number} receives {rest}")
     if new.restored:
         yield _restored(before, new)
 
@@ -132,7 +132,7 @@ def _runs(then: FunctionState, plan: Plan) -> Iterator[Line]:
         yield Line(about="runs", text=text, attention=True)
         return
     counts = ", ".join(f"{count} on revision {number}" for number, count in sorted(plan.runs.items()))
-    yield Line(about="runs", text=f"durable runs end on the revision where they began: {counts}")
+    yield Line(about="runs", text=f"durable runs finish on the revision they started on: {counts}")
 
 
 def _share(rollout: Rollout | None) -> int:
@@ -151,10 +151,10 @@ def _split(origin: Rollout | None, rollout: Rollout | None) -> str:
     if rollout is None or _share(rollout) == 100:
         return f"all traffic{source}"
     pause = rollout.policy.pause_seconds
-    when = f"{_duration(pause)} each" if pause else "as you promote it"
-    further = "".join(f", then {step} %" for step in _shares(rollout)[1:-1])
-    back = "; it goes back by itself if too many calls fail" if rollout.policy.failures else ""
-    return f"{_share(rollout)} % of the traffic{source}{further}, then all, {when}{back}"
+    when = f"{_duration(pause)} per step" if pause else "promoted manually"
+    further = "".join(f", then {step}%" for step in _shares(rollout)[1:-1])
+    back = "; it is rolled back automatically if too many invocations fail" if rollout.policy.failures else ""
+    return f"{_share(rollout)}% of traffic{source}{further}, then 100%, {when}{back}"
 
 
 def _duration(seconds: int) -> str:
@@ -163,7 +163,7 @@ def _duration(seconds: int) -> str:
 
 def _restored(before: FunctionState, new: Deployment) -> Line:
     """Return which earlier revision a rollback runs again, and of when, of whom and why it is."""
-    text = f"what revision {new.restored} was"
+    text = f"revision {new.restored}"
     if original := before.numbered(new.restored):
         author = next((one for one in before.authors if one.revision == new.restored), Author())
         why = original.reason or (author.commit.subject if author.commit else "")
@@ -177,13 +177,13 @@ def _replaced(before: FunctionState, decided: FunctionState, plan: Plan) -> Iter
     running, kept = before.build, decided.build
     goes = kept is None or kept.status in GIVEN_UP or (running and running.job_name != kept.job_name)
     if running and running.is_live and goes:
-        yield Line(about="replaces", text=f"build {running.build_id}, which is given up")
+        yield Line(about="replaces", text=f"build {running.build_id}, which is aborted")
     for step in plan.steps:
         if step.op == "replace" and step.removes:
             why = f": {step.reason}" if step.reason else ""
             yield Line(
                 about="replaces",
-                text=f"{step.kind} {step.id}, which is deleted and made anew{why}",
+                text=f"{step.kind} {step.id}, which is deleted and recreated{why}",
                 attention=True,
             )
 
@@ -193,14 +193,16 @@ def _code(
 ) -> Iterator[Line]:
     if code is None:
         if not new.content_hash and not (old and old.image == new.image):
-            yield Line(about="code", text=f"that of the image {new.image}, which was built elsewhere")
+            yield Line(about="code", text=f"prebuilt image {new.image}")
         elif rebuilt:
-            yield Line(about="code", text="the same, built again")
+            yield Line(about="code", text="unchanged, but rebuilt")
         return
     if code.unknown:
-        text = f"what differs is not known: {code.unknown}"
+        text = f"cannot compare: {code.unknown}"
     elif not code.files:
-        text = "the same" + ("; built again, as the platform's part of it has changed" if rebuilt else "")
+        text = "unchanged" + (
+            ", but rebuilt because the platform's files in the image have changed" if rebuilt else ""
+        )
     else:
         count = f"{len(code.files)} file{'s' if len(code.files) > 1 else ''}"
         text = f"{count}{_lines(code.files)}: {_some([_file(one) for one in code.files])}"
@@ -225,7 +227,7 @@ def _file(one: FileChange) -> str:
 def _rights(plan: Plan) -> Iterator[Line]:
     for found, verb in zip(plan.rights, ("gains", "loses"), strict=True):
         for right in found:
-            text = f"{verb} the right to {right.what}" if right.configured else f"{verb} {right}"
+            text = f"{verb} permission to {right.what}" if right.configured else f"{verb} {right}"
             yield Line(about="rights", text=text, attention=verb == "gains")
 
 
@@ -233,30 +235,30 @@ def _cost(plan: Plan, configuration: Configuration | None) -> Iterator[Line]:
     """Yield what the function costs at least and at most: how much it will be called is not known."""
     least = [round(one.monthly_usd * one.always, 2) if one else 0.0 for one in plan.instances]
     if any(least) and plan.instances[1]:
-        text = f"at least ${least[1]:.2f} a month, {_than_now(*least)}"
+        text = f"at least ${least[1]:.2f} per month, {_than_now(*least)}"
         yield Line(about="cost", text=text, attention=least[1] > least[0])
     if plan.changes_jobs and plan.jobs[1]:
         runs = plan.jobs_at_once
         cost = f"${of_jobs(plan.jobs[1], runs).monthly_usd:.2f}"
-        text = f"Jobs take at most {cost} a month, if {runs} run all the time"
+        text = f"Jobs cost at most {cost} per month, if {runs} run continuously"
         yield Line(about="cost", text=text, attention=True)
     before, after = (None if one is None else round(one.monthly_usd, 2) for one in plan.instances)
     if after is None:
         if before:
-            yield Line(about="cost", text=f"up to ${before:.2f} a month less")
+            yield Line(about="cost", text=f"up to ${before:.2f} per month less")
         return
     if before is None:
         most = (configuration and configuration.max_scale) or FunctionArgs.max_scale
-        change = f"if {most} instances run all the time"
+        change = f"if {most} replicas run continuously"
     else:
         change = _than_now(before, after)
     rises = before is not None and after > before
-    yield Line(about="cost", text=f"at most ${after:.2f} a month, {change}", attention=rises)
+    yield Line(about="cost", text=f"at most ${after:.2f} per month, {change}", attention=rises)
 
 
 def _than_now(before: float, after: float) -> str:
     more = round(after - before, 2)
-    return f"${abs(more):.2f} {'more' if more > 0 else 'less'} than now" if more else "as now"
+    return f"${abs(more):.2f} {'more' if more > 0 else 'less'} than now" if more else "unchanged"
 
 
 def _some(names: list[str]) -> str:

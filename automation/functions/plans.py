@@ -399,12 +399,18 @@ class PendingApproval:
     def replaced_note(self) -> str:
         """What the sender of an event should know that takes its place."""
         who = f" of {self.by}" if self.by else ""
-        return f"a change{who} that waited for approval ({self.plan_id}) is void: it has to be made again"
+        return (
+            f"this supersedes a change{who} that was pending approval ({self.plan_id}); resubmit that "
+            "change if it is still needed"
+        )
 
     @property
     def approval(self) -> str:
         """Instructions for approving the plan."""
-        event = f"send event {self.id} of {self.source} again"
+        event = f"resend event {self.id} from {self.source}"
         if self.outdated:
-            return f"{event}, and approve the plan that it is answered: the function has changed since"
-        return f"{event}, with planid {self.plan_id}"
+            return (
+                f"{event} and approve the plan in the response, because the function has changed "
+                "since the original plan"
+            )
+        return f"{event} with planid {self.plan_id}"

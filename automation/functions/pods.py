@@ -83,7 +83,7 @@ def without_node(pod: Json) -> str:
 def waits(pod: Json) -> str:
     """Return that a pod waits for a node, and why; empty if it has one."""
     why = without_node(pod)
-    return f"it waits for a node: {why}" if why else ""
+    return f"waiting for a node: {why}" if why else ""
 
 
 def refusals_of(job: str) -> str:
@@ -95,7 +95,7 @@ def refused(events: Iterable[Json]) -> str:
     """Return why such events refuse a pod, such as a quota, by the last one; empty if there are none."""
     last: Json = max(events, key=lambda event: event.get("lastTimestamp") or "", default={})
     why = str(last.get("message", "")).removeprefix("Error creating: ").rpartition("is forbidden: ")[2]
-    return f"the cluster refuses its pod: {why}" if why else ""
+    return f"the cluster rejected the pod: {why}" if why else ""
 
 
 def failure(pod: Json) -> Failure | None:
@@ -170,7 +170,7 @@ def _crash(pod: Json) -> tuple[str, bool]:
         if ended["exitCode"] == _NEVER_STARTS:
             return f"the code cannot be loaded: {said}", True
         if container["restartCount"] >= _RESTARTS:
-            return f"the container ends with {how} at every start" + (f": {said}" if said else ""), False
+            return f"the container crashes on every start with {how}" + (f": {said}" if said else ""), False
     return "", False
 
 
@@ -237,9 +237,9 @@ def undelivered(name: str, trigger: Mapping[str, Any] | None, now: datetime.date
     since = datetime.datetime.fromisoformat(
         ready.get("lastTransitionTime") or trigger["metadata"]["creationTimestamp"]
     )
-    why = ready.get("message") or ready.get("status") or "no controller has looked at it"
+    why = ready.get("message") or ready.get("status") or "no controller has reconciled it"
     is_cut_off = since + CUT_OFF_AFTER < now
-    remedy = "; kn-lambda env doctor looks for the cause" if is_cut_off else ""
+    remedy = "; run kn-lambda env doctor to find the cause" if is_cut_off else ""
     return Undelivered(f"the Trigger {name} is not ready: {why}{remedy}", is_cut_off)
 
 

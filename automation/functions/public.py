@@ -63,19 +63,20 @@ def require_guards(decided: FunctionState, settings: AutomationSettings) -> None
     problems = check_host_length(decided, settings.functions)
     if not settings.functions.domain:
         problems.append(
-            "spec.http.public: this environment has no domain for functions; write `http: {}`, or have "
-            "functionDomain set in its stack"
+            "spec.http.public: this environment has no domain for functions; use `http: {}`, or set "
+            "functionDomain in the environment's stack"
         )
     runs = build if build and build.is_live else decided.deployment
     if runs and runs.handler == DOCKERFILE.manifest:
         problems.append(
-            "spec.http.public: in an image of a Dockerfile nothing keeps callers from posing as the Broker; "
-            "take `public` away, or have a Procfile start the server instead of the Dockerfile"
+            "spec.http.public: an image built from a Dockerfile cannot prevent callers from "
+            "impersonating the Broker; remove `public`, or start the server with a Procfile instead of "
+            "the Dockerfile"
         )
     named = {"tokenFrom": wanted.public.token_from, "signatureFrom": wanted.public.signature_from}
     problems += [
-        f"spec.http.{key}: the function has no variable {name}; store it by `kn-lambda secret set "
-        f"{decided.function} {name}`, and deploy with `--secret {name}`"
+        f"spec.http.{key}: the function has no variable {name}; store it with `kn-lambda secret set "
+        f"{decided.function} {name}`, then deploy with `--secret {name}`"
         for key, name in named.items()
         if name and name not in wanted.variables
     ]
@@ -101,9 +102,9 @@ def require_room(
     others = sum(one.get(INSTANCES, 0) for one in listed(owner) if one["parser_id"] != function.parser_id)
     if wanted + others > most:
         left = max(0, most - others)
-        remedy = f"set spec.scaling.maxReplicas to {left}" if left else "take `public` away"
+        remedy = f"set spec.scaling.maxReplicas to {left}" if left else "remove `public`"
         raise InvalidEvent(
-            f"spec.http.public: public functions of {owner} may have {most} instances together; this one "
-            f"wants {wanted}, and its others have {others}; {remedy}, or have functionPublicInstances raised "
-            "in the environment's stack"
+            f"spec.http.public: the public functions of {owner} are limited to {most} replicas in total; "
+            f"this function requests {wanted} and the others use {others}; {remedy}, or raise "
+            "functionPublicInstances in the environment's stack"
         )

@@ -51,16 +51,14 @@ def loads(text: str) -> FunctionState:
     try:
         data = json.loads(text)
         if data.pop("version") != VERSION:
-            raise ValueError(f"it is not of version {VERSION}")
+            raise ValueError(f"expected version {VERSION}")
         beside = {name: data.pop(f"parked_{name}", ()) for name in _BESIDE_PARKED}
         if "parked" in data:
             data["parked"] |= {name: value for name, value in beside.items() if value}
         state: FunctionState = _read(FunctionState, data)
         return state
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise UnreadableRecord(
-            f"the stack's record cannot be read: {type(error).__name__} {error}"
-        ) from error
+        raise UnreadableRecord(f"cannot read the stack's record: {type(error).__name__} {error}") from error
 
 
 def _fields(item: Any) -> dict[str, Any]:

@@ -38,7 +38,7 @@ HELD: Final = "held"
 """The status of a deployment that has to pass a trial."""
 ACCEPTED: Final = "accepted"
 """The status of what the Broker has: the sender does not wait for its end."""
-_WITHOUT_A_BUILD: Final = "; only its code is new, and the rest of its image is reused"
+_WITHOUT_A_BUILD: Final = "; only the code changed, so the rest of the image is reused"
 
 
 _PUBLIC: Final = frozenset(
@@ -97,7 +97,7 @@ def _of_deployment(state: FunctionState, status: str, said: str, **more: object)
 
 def _of_end(state: FunctionState, build: Build, status: str, said: str, **more: object) -> Reply:
     """Answer with a build that has ended without a new revision."""
-    rest = "the function keeps running as it is" if state.deployment else "no function was made"
+    rest = "the function keeps running unchanged" if state.deployment else "no function was created"
     fields = {"job_name": build.job_name, "build_id": build.build_id, **more}
     return Reply(status=status, message=f"{said}; {rest}", fields=fields)
 
@@ -106,7 +106,7 @@ def outdated(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip an event that is older than the one that decided."""
     assert state.desired_at is not None
     return _undecided(
-        state, meta, f"an event of {state.desired_at.isoformat()} decided later on {state.function}"
+        state, meta, f"{state.function} was already changed by a newer event ({state.desired_at.isoformat()})"
     )
 
 
@@ -118,30 +118,30 @@ def superseded_result(state: FunctionState, meta: EventMeta) -> Decision:
 
 def already_rolled_out(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip the result of a build that was rolled out before."""
-    return state, (reply_command(meta, _of_deployment(state, "skipped", "was rolled out already")),)
+    return state, (reply_command(meta, _of_deployment(state, "skipped", "was already rolled out")),)
 
 
 def superseded_request(meta: EventMeta, by: EventMeta) -> Reply:
     """Answer a build.start that a newer one replaced in the queue."""
     return Reply(
         status="superseded",
-        message=f"build.start {by.id} came after this one and took its place",
+        message=f"superseded by the newer build.start {by.id}",
         fields={"event_id": meta.id, "superseded_by": by.id},
     )
 
 
 def started(function: FunctionId, build: Build, joined: bool = False, reuses: bool = False) -> Reply:
     """Answer that a build runs; `joined` if it ran before this event, `reuses` if only code is new."""
-    message = (
-        "a build of the same content is under way" if joined else "the build of this function has started"
-    )
+    message = "a build of the same content is in progress" if joined else "the build has started"
     return _under_way(function, build, STARTED, message + _WITHOUT_A_BUILD * reuses)
 
 
 def queued(function: FunctionId, build: Build, joined: bool = False, reuses: bool = False) -> Reply:
     """Answer that a build is queued, as in `started`."""
     message = (
-        "a build of the same content is queued" if joined else "the build is queued until another one ends"
+        "a build of the same content is queued"
+        if joined
+        else "the build is queued until another build finishes"
     )
     return _under_way(function, build, "queued", message + _WITHOUT_A_BUILD * reuses)
 
@@ -150,7 +150,7 @@ def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration,
     """Add to the answer what was decided by the code and not by its sender."""
     notes = [*build.notes]
     if is_new and build.reads_envelope and MIXED.env[0] in configuration.env:
-        notes.append(f"the handler reads the event's attributes, so {HANDLER_EVENT} is {MIXED.env[0][1]}")
+        notes.append(f"the handler reads event attributes, so {HANDLER_EVENT} is set to {MIXED.env[0][1]}")
     return replace(
         reply,
         message="; ".join((reply.message, *notes)),
@@ -161,13 +161,13 @@ def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration,
 def built_after_all(state: FunctionState, why: str) -> Reply:
     """Answer that an image could not be reused, so that the code is built."""
     assert state.build is not None
-    message = f"no earlier image can be reused, and the function is built in full: {why}"
+    message = f"cannot reuse an earlier image, so a full build is required: {why}"
     return _under_way(state.function, state.build, "queued" if state.build.is_queued else STARTED, message)
 
 
 def _under_way(function: FunctionId, build: Build, status: str, message: str) -> Reply:
     if build.handler == DOCKERFILE.manifest:
-        message += ", by the folder's own Dockerfile: no handler is named, and none is at a usual place"
+        message += "; using the project's Dockerfile, because no handler was specified or detected"
     return Reply(
         status=status,
         message=message,
@@ -184,12 +184,12 @@ def _under_way(function: FunctionId, build: Build, status: str, message: str) ->
 
 def already_runs(state: FunctionState) -> Reply:
     """Answer that the requested content runs already, or was found not to work."""
-    again = "`force` (--force) builds it again"
+    again = "set `force` (--force) to rebuild"
     if why := state.rollout.failure if state.rollout else "":
-        said = "has this content already, and it does not work"
-        reply = _of_deployment(state, "skipped", f"{said}: {why}; mend it, or {again}")
-        return replace(reply, public=f"{state.function.name} {said}; mend it, or {again}")
-    return _of_deployment(state, "skipped", f"runs this content already; {again}")
+        said = "is already deployed with this content, but is not healthy"
+        reply = _of_deployment(state, "skipped", f"{said}: {why}; fix the cause, or {again}")
+        return replace(reply, public=f"{state.function.name} {said}; fix the cause, or {again}")
+    return _of_deployment(state, "skipped", f"is already up to date; {again}")
 
 
 def service_created(state: FunctionState) -> Reply:
@@ -201,7 +201,9 @@ def held(function: FunctionId, trial: Trial) -> Reply:
     """Answer that nothing is rolled out before a trial has passed."""
     name = function.name
     fields: dict[str, object] = {"service_name": name, "trial_id": trial.id}
-    return Reply(status=HELD, message=f"{name} is not rolled out before its trial", fields=fields)
+    return Reply(
+        status=HELD, message=f"{name} will be rolled out after it passes its replay test", fields=fields
+    )
 
 
 def build_failed(state: FunctionState, build: Build) -> Reply:
@@ -211,14 +213,15 @@ def build_failed(state: FunctionState, build: Build) -> Reply:
 
 def refused(state: FunctionState, build: Build) -> Reply:
     """Answer that the image was built and is not rolled out."""
-    said = f"the image is not rolled out ({build.message})"
+    said = f"the image was not rolled out ({build.message})"
     return _of_end(state, build, REFUSED, said, reason=build.reason)
 
 
 def nothing_to_cancel(function: FunctionId) -> Reply:
     """Answer that there is no such build to cancel; it may be over, or not requested yet."""
     message = (
-        f"no such build of {function} is queued or running; a build.start sent earlier will not start one"
+        f"{function} has no matching queued or running build; a build.start that was sent earlier will be "
+        "ignored"
     )
     return Reply(status="skipped", message=message)
 
@@ -233,31 +236,31 @@ def rolled_back(state: FunctionState) -> Reply:
     """Answer that an earlier deployment is rolled out again."""
     assert state.deployment is not None
     number, restored = state.deployment.number, state.deployment.restored
-    how = f"rolled out as revision {restored} was" if restored else "brought back"
-    return _of_deployment(
-        state, "rolled_back", f"is being {how}; that is revision {number}", restored=restored
-    )
+    how = f"rolled back to revision {restored}" if restored else "restored"
+    return _of_deployment(state, "rolled_back", f"is being {how} as revision {number}", restored=restored)
 
 
 def already_deployed(state: FunctionState, original: int) -> Reply:
     """Answer that the requested revision runs already, perhaps under a later number."""
-    return _of_deployment(state, "skipped", f"already runs what revision {original} was; nothing was changed")
+    return _of_deployment(
+        state, "skipped", f"already runs the code and settings of revision {original}; nothing was changed"
+    )
 
 
 def updated(state: FunctionState) -> Reply:
     """Answer that the function is rolled out with another configuration."""
-    said = "is being rolled out with its new configuration; nothing had to be built"
+    said = "is being rolled out with the new configuration; no build was needed"
     return _of_deployment(state, "updated", said)
 
 
 def restarted(state: FunctionState) -> Reply:
     """Answer that the function gets new instances."""
-    return _of_deployment(state, "updated", "is restarting with new instances; nothing had to be built")
+    return _of_deployment(state, "updated", "is restarting with new replicas; no build was needed")
 
 
 def configured(function: FunctionId, build: Build) -> Reply:
     """Answer that the configuration is recorded for the build in progress."""
-    message = f"build {build.build_id} is under way and will be rolled out with this configuration"
+    message = f"build {build.build_id} is in progress and will be rolled out with this configuration"
     return Reply(status="updated", message=message, fields={"build_id": build.build_id})
 
 
@@ -271,7 +274,7 @@ def promoted(state: FunctionState, percent: int) -> Reply:
 
 def nothing_to_promote(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip a promotion of a function whose traffic is not split."""
-    message = f"no revision of {state.function} shares its traffic with another one; nothing was changed"
+    message = f"{state.function} has no canary in progress; nothing to promote"
     return _undecided(state, meta, message)
 
 
@@ -283,7 +286,10 @@ def sent_by_platform(meta: EventMeta) -> Reply:
 
 def acknowledged(kind: str) -> Reply:
     """Acknowledge a notice."""
-    return Reply(status="acknowledged", message=f"{kind} was seen; the service does nothing for it")
+    return Reply(
+        status="acknowledged",
+        message=f"{kind} was acknowledged; the control plane takes no action for this type",
+    )
 
 
 def taken(meta: EventMeta, takers: Sequence[str]) -> Reply:
@@ -291,9 +297,15 @@ def taken(meta: EventMeta, takers: Sequence[str]) -> Reply:
     named = " and ".join(filter(None, (", ".join(takers[:-1]), *takers[-1:]))) or "functions"
     if meta.dry_run:
         fields: dict[str, object] = {"takers": list(takers), "changes": {}, "steps": []}
-        message, public = f"{meta.type} would start {named}", f"{meta.type} would start functions"
+        message, public = (
+            f"{meta.type} would be delivered to {named}",
+            f"{meta.type} would be delivered to its subscribers",
+        )
         return Reply(status="planned", message=message, fields=fields, kind=PLAN, public=public)
-    message, public = f"{meta.type} starts {named}", f"{meta.type} starts functions"
+    message, public = (
+        f"{meta.type} will be delivered to {named}",
+        f"{meta.type} will be delivered to its subscribers",
+    )
     return Reply(status=ACCEPTED, message=message, fields={"takers": list(takers)}, public=public)
 
 
@@ -303,10 +315,11 @@ def planned(
     """Answer a dry run with the plan and the reply that the event would get."""
     contents = plan.as_json()
     configured = {"before": configuration(before.configuration), "after": configuration(after.configuration)}
-    counted = ", ".join(f"{count} to {op}" for op, count in plan.counts.items()) or "nothing to change"
+    counted = ", ".join(f"{count} to {op}" for op, count in plan.counts.items()) or "no changes"
     return Reply(
         status="planned",
-        message=f"{meta.type} would be answered {reply.status}: {counted}; approve it with planid {plan_id}",
+        message=f"{meta.type} would return status {reply.status}: {counted}; approve it with planid "
+        f"{plan_id}",
         fields={
             "event_id": meta.id,
             "plan_id": plan_id,
@@ -322,7 +335,7 @@ def planned(
 
 def planned_notice(event: Notice) -> Reply:
     """Answer a dry run of a notice."""
-    return nothing_planned(f"{event.kind} would be answered acknowledged: it changes nothing")
+    return nothing_planned(f"{event.kind} would return status acknowledged: no changes")
 
 
 def nothing_planned(message: str) -> Reply:
@@ -338,5 +351,5 @@ def cancelled(state: FunctionState, build: Build) -> Reply:
 
 def deleted(function: FunctionId, present: bool) -> Reply:
     """Answer that the function is deleted."""
-    message = "the function was deleted" if present else "there was no such function"
+    message = "the function was deleted" if present else "the function does not exist"
     return Reply(status=DELETED, message=message, fields={"service_name": function.name})

@@ -61,10 +61,10 @@ def _before(state: FunctionState, running: Deployment) -> Deployment:
         for one in state.previous
         if state.original(one) == one.number != original
     )
-    said = "there is nothing to go back to"
+    said = "no earlier healthy revision"
     raise InvalidEvent(
-        f"{said}: {state.function} runs what revision {original} was, and nothing else worked before that"
-        + (f"; choose another revision by its number: {others}" if others else ""),
+        f"cannot roll back {state.function}: {said} (it runs the code and settings of revision {original})"
+        + (f"; specify one of these revisions instead: {others}" if others else ""),
         public=said,
     )
 
@@ -78,7 +78,7 @@ def _named(state: FunctionState, revision: str) -> Deployment:
     if found:
         return found[-1]
     allowed = ", ".join(f"{one.number} (event {one.cause or 'not recorded'})" for one in known)
-    said = f"revision: {revision!r} is not known of {state.function}"
+    said = f"revision: {revision!r} not found in {state.function}"
     raise InvalidEvent(f"{said}; allowed: {allowed}", public=said)
 
 

@@ -66,11 +66,13 @@ def failure_of(rollout: Rollout, seen: RolloutObserved, now: datetime.datetime) 
     if seen.failed_since is not None and (
         seen.final or now - max(seen.failed_since, rollout.began_at) >= FAILED_FOR
     ):
-        return (seen.message or "Knative calls the revision failed")[:_MESSAGE_CHARACTERS]
+        return (seen.message or "Knative reports that the revision failed")[:_MESSAGE_CHARACTERS]
     late = now - rollout.began_at >= datetime.timedelta(seconds=policy.ready_within_seconds)
     if rollout.step_at is None and late:
         told = f": {seen.message}" if seen.message else ""
-        return f"it was not ready within {policy.ready_within_seconds} s{told}"[:_MESSAGE_CHARACTERS]
+        return f"the revision was not ready within {policy.ready_within_seconds} s{told}"[
+            :_MESSAGE_CHARACTERS
+        ]
     return ""
 
 
@@ -105,7 +107,8 @@ AGAIN: Final = "begun again, as its Knative Service was gone"
 """Reason that a deployment gets if that happens during its rollout."""
 
 _WITHOUT_STEPS: Final = (
-    "the new revision gets all traffic without canary steps: the previous one admits callers that it rejects"
+    "the new revision receives all traffic without canary steps, because the previous revision admits "
+    "callers that the new one rejects"
 )
 
 USUAL_START: Final = datetime.timedelta(seconds=5)
@@ -213,7 +216,7 @@ def end_trial(transition: Transition) -> Decision:
         return before, ()
     trial = replace(before.trial, verdict=ended.verdict)
     state = _tried(transition, before, trial) if trial.passes else replace(before, trial=trial)
-    apply = ApplyStack(message=f"trial {trial.id}: {ended.verdict.text}")
+    apply = ApplyStack(message=f"replay test {trial.id}: {ended.verdict.text}")
     return with_author(before, state, None), (apply,)
 
 
@@ -221,8 +224,10 @@ def _promote_tried(transition: Transition, event: FunctionPromote) -> Decision:
     """Roll out the deployment of a trial. It is named, as who promotes a canary does not mean it."""
     state, trial = transition.state, transition.state.trial
     if trial is None or trial.id != event.trial or not trial.is_open:
-        other = f"; trial {trial.id} does" if trial and trial.is_open else "; deploy it again"
-        raise InvalidEvent(f"trial: nothing of {state.function} waits in trial {event.trial}{other}")
+        other = f"; the open replay test is {trial.id}" if trial and trial.is_open else "; deploy it again"
+        raise InvalidEvent(
+            f"trial: {state.function} has no change waiting in replay test {event.trial}{other}"
+        )
     state = _tried(transition, replace(state, desired_at=transition.time), trial)
     return transition.commit(state, replies.service_created(state))
 
@@ -303,7 +308,7 @@ def lose_service(transition: Transition) -> Decision:
     """Forget the revisions of a Service that is gone. It comes back by healing, or with the next change."""
     if transition.state.deployment is None:
         return transition.state, ()
-    return remade(transition), (ApplyStack(message="its Knative Service is gone", records=True),)
+    return remade(transition), (ApplyStack(message="its Knative Service is missing", records=True),)
 
 
 def observe(transition: Transition) -> Decision:
@@ -316,7 +321,7 @@ def observe(transition: Transition) -> Decision:
     if rollout is not None and seen.at and seen.at < rollout.began_at:
         return state, ()  # of the Service that was there before it was lost, and made again
     if seen.blocked and (unblocked := _unblock_route(state, seen.blocked, transition.now)) != state:
-        message = f"{seen.blocked.failed_revision} has failed, and is removed from the Route"
+        message = f"{seen.blocked.failed_revision} failed and was removed from the Route"
         return unblocked, (ApplyStack(message=message),)
     if rollout is not None and rollout.awaits_stable:
         return _applied(state, _joined(state, rollout, seen, transition.now))
@@ -496,16 +501,19 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
     assert new is not None
     if new.number != old.number:
         failed = after.given_up.failure if after.given_up else ""
-        return f"revision {old.number} was given up, {new.restored} runs again as {new.number}: {failed}"
+        return (
+            f"revision {old.number} was aborted; rolled back to revision {new.restored} as revision "
+            f"{new.number}: {failed}"
+        )
     if after.rollout is None:
-        return f"revision {new.number} is ready and has all of the traffic"
+        return f"revision {new.number} is ready and receives all traffic"
     if after.rollout.failure:
-        return f"revision {new.number} does not work: {after.rollout.failure}"
+        return f"revision {new.number} failed: {after.rollout.failure}"
     if after.rollout.step_at is None and new.revision:
-        return f"revision {new.number} is ready and gets {after.rollout.percent} % of the traffic"
+        return f"revision {new.number} is ready and will receive {after.rollout.percent}% of traffic"
     if after.rollout.step_at is None:
-        return f"revision {after.rollout.stable} is ready again, and revision {new.number} starts beside it"
-    return f"revision {new.number} is ready and has {after.rollout.percent} % of the traffic"
+        return f"revision {after.rollout.stable} is ready again; starting revision {new.number} alongside it"
+    return f"revision {new.number} is ready and receives {after.rollout.percent}% of traffic"
 
 
 # Which deployments are tried on past calls before they get traffic; `automation/trial_watcher.py` does that.
@@ -570,9 +578,12 @@ def why_untried(function: FunctionId, *deployments: Deployment) -> str:
     """Return why no calls of such functions are tried; empty: they are."""
     for one in deployments:
         if one.configuration.durable:
-            return f"durable functions are not tried; `kn-lambda runs check {function}` replays their runs"
+            return (
+                "replay tests do not support durable functions; use `kn-lambda runs check "
+                f"{function}` to replay their runs"
+            )
         if one.configuration.http or one.handler.startswith(WEB):
-            return "web functions are not tried"
+            return "replay tests do not support web functions"
         if one.handler == DOCKERFILE.manifest:
-            return "servers of a function's own are not tried"
+            return "replay tests do not support custom servers"
     return ""

@@ -80,11 +80,14 @@ def applied(state: FunctionState, before: Configuration, layers: Layers) -> Appl
     is_first = bool(layers.in_file) and not state.from_file
     strays = present - layers.in_file - flags - layers.unset - {_KEPT} if is_first else frozenset[str]()
     notes = [
-        *(f"{_path(name)} is no longer in {FILE}, and goes" for name in sorted(gone - layers.unset)),
+        *(
+            f"{_path(name)} is removed because it is no longer in {FILE}"
+            for name in sorted(gone - layers.unset)
+        ),
         *(_held(name) for name in sorted(held)),
         *(
-            f"{_path(name)} is set, but not in {FILE}: the next deployment takes it away, unless the file or "
-            "a flag has it by then"
+            f"{_path(name)} is set but is not in {FILE}: the next deployment will remove it unless the "
+            "file or a flag sets it"
             for name in sorted(strays)
         ),
     ]
@@ -138,5 +141,5 @@ def _path(name: str) -> str:
 
 def _held(name: str) -> str:
     flag = f"--unset {name.removeprefix(VARIABLE)}" if name.startswith(VARIABLE) else _FLAGS.get(name)
-    remedy = f"; {flag} has the file count" if flag else ""
-    return f"{_path(name)} stays as it was set outside of {FILE}, which says something else{remedy}"
+    remedy = f"; use {flag} to apply the value in the file" if flag else ""
+    return f"{_path(name)} was set outside {FILE} and overrides the value in the file{remedy}"

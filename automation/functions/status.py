@@ -13,7 +13,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.functions import failed_calls, texts
-from automation.functions.error_texts import NOT_MADE
+from automation.functions.error_texts import NOT_RUN_PREFIXES
 
 Json = Mapping[str, Any]
 
@@ -214,8 +214,8 @@ def _address_condition(name: str, problem: Json) -> Condition:
     return Condition(
         reason=Reason.CERTIFICATE_PENDING if waits_for_certificate else Reason.ADDRESS_NOT_READY,
         level=Level.FAILED if problem["overdue"] else Level.WAITS,
-        title="Its public address "
-        + ("waits for its certificate" if waits_for_certificate else "is not ready"),
+        title="The public address "
+        + ("is waiting for its certificate" if waits_for_certificate else "is not ready"),
         cause=problem["message"],
         note="Events and requests from inside the cluster are not affected.",
         since=problem["since"],
@@ -232,14 +232,14 @@ def outcome(found: Json, revision: int | None, build: str = "", trial: str = "")
     tried = own_trial(found, build, trial)
     if (tried or trial) and not (revision := tried.get("revision")):
         held = status.first(Reason.TRYING, Reason.TRIED) if tried else None
-        return held or _overtaken(None, f"your trial of {name} was ended", f"get {name}")
+        return held or _overtaken(None, f"your replay test of {name} was aborted", f"get {name}")
     own = (one["revision"] for one in found["revisions"] if build and one["build_id"] == build)
     # Ids of builds may repeat: an earlier revision is not that of a build which has not succeeded.
     if latest.get("build_id") != build or latest["status"] == "succeeded":
         revision = revision or next(own, None)
     if revision is None:
         if build and latest.get("build_id") != build:
-            return _overtaken(latest.get("by"), f"your build of {name} was ended", f"get {name} --watch")
+            return _overtaken(latest.get("by"), f"your build of {name} was aborted", f"get {name} --watch")
         if latest.get("status") == "cancelled":
             why = latest["message"] or latest["reason"] or ""
             return Condition(reason=Reason.BUILD_FAILED, title="The build was cancelled", cause=why)
@@ -249,7 +249,7 @@ def outcome(found: Json, revision: int | None, build: str = "", trial: str = "")
         if given_up := status.first(Reason.GIVEN_UP):
             return given_up
     elif revision < (found["revision"] or 0):
-        later = f"revision {found['revision']} of {name} came after {revision}"
+        later = f"revision {found['revision']} of {name} replaced revision {revision}"
         return _overtaken(found["revisions"][0].get("by"), later, f"history {name}")
     if found["revision"] is None:
         return _overtaken(None, f"{name} is {found['phase']}", f"events {name}")
@@ -268,22 +268,22 @@ def _trial(found: Json) -> Iterator[Condition]:
     if trial.get("status") not in ("running", "waiting"):
         return
     go = Remedy(
-        label="Roll it out",
+        label="Promote",
         command=f"promote {name} --trial {trial['id']}",
         event="command.function.promote",
         data={"trial": trial["id"]},
     )
-    stay = _rollback(found, found["revision"], f"Stay with revision {found['revision']}")
-    see = Remedy(label="See the calls", command=f"trial {name}", page=f"functions/{name}/trial")
+    stay = _rollback(found, found["revision"], f"Keep revision {found['revision']}")
+    see = Remedy(label="View test results", command=f"trial {name}", page=f"functions/{name}/trial")
     verdict = trial["verdict"]
-    was_not_run = verdict and verdict["text"].startswith(NOT_MADE)
-    again = [Remedy(label="Try it again", command="deploy --try")] if was_not_run else []
+    was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
+    again = [Remedy(label="Retry the replay test", command="deploy --try")] if was_not_run else []
     yield Condition(
         reason=Reason.TRIED if verdict else Reason.TRYING,
         level=Level.ASKS if verdict else Level.WAITS,
-        title="A change waits after its trial" if verdict else "A change is being tried on past calls",
+        title="A change is blocked by its replay test" if verdict else "A replay test is in progress",
         cause=verdict["text"] if verdict else trial.get("waits", ""),
-        note=f"Revision {trial['beside']} answers.",
+        note=f"Revision {trial['beside']} is serving traffic.",
         since=trial["began_at"],
         by=trial["by"],
         remedies=(*([see] if verdict and any(verdict["calls"].values()) else []), *again, go, stay)
@@ -297,34 +297,34 @@ def _deleted(found: Json) -> Iterator[Condition]:
         yield Condition(
             reason=Reason.DELETED,
             level=Level.WAITS,
-            title="It can be brought back",
-            note="Its code and its settings are kept for a day.",
-            remedies=(_rollback(found, number, "Bring it back"),),
+            title="The function can be restored",
+            note="Its code and settings are retained for one day.",
+            remedies=(_rollback(found, number, "Restore"),),
         )
 
 
 def _overtaken(by: str | None, cause: str, command: str) -> Condition:
-    whose = f"A change by {by}" if by else "Another change"
+    whose = f"a change by {by}" if by else "another change"
     return Condition(
         reason=Reason.OVERTAKEN,
-        title=f"{whose} took the place of yours",
+        title=f"Your change was superseded by {whose}",
         cause=cause,
         by=by,
-        remedies=(Remedy(label="See what happened", command=command),),
+        remedies=(Remedy(label="View details", command=command),),
     )
 
 
 def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
     rollout, build = found["rollout"] or {}, found["build"] or {}
     if rollout.get("failure"):
-        title, back = f"Revision {found['revision']} does not work", _back(found)
+        title, back = f"Revision {found['revision']} failed", _back(found)
         failed = _of_revision(found, found["revision"], Reason.REVISION_FAILED, title, rollout["failure"])
         # A missing secret is the cause, so storing it comes before a rollback.
         store = _secret_remedies(found, found["revision"], rollout["failure"])
         yield replace(failed, remedies=(*store, *back) if store else (*back, *failed.remedies))
     if seen.undelivered:
-        look = Remedy(label="Look at the environment", command="doctor", page="platform")
-        title = "It runs, but no events reach it"
+        look = Remedy(label="Check the environment", command="doctor", page="platform")
+        title = "The function is running but receives no events"
         remedies = _trigger_remedies(seen.undelivered, look)
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=seen.undelivered, remedies=remedies)
     yield from _failed_calls(found, seen)
@@ -333,13 +333,15 @@ def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
             reason=Reason.BUILD_FAILED,
             title="The last build failed",
             cause=build["message"] or build["reason"] or "",
-            note=f"Revision {found['revision']} still runs." if found["revision"] else "Nothing runs yet.",
+            note=f"Revision {found['revision']} is still running."
+            if found["revision"]
+            else "No revision is running yet.",
             since=build["completed_at"],
             by=build.get("by"),
             remedies=(_build_log(build), _code(found)),
         )
     if gone := found["given_up"]:
-        title = f"Revision {gone['revision']} was given up, revision {gone['restored']} runs again"
+        title = f"Revision {gone['revision']} was aborted and rolled back to revision {gone['restored']}"
         yield _of_revision(found, gone["revision"], Reason.GIVEN_UP, title, gone["failure"])
 
 
@@ -347,7 +349,7 @@ def _of_revision(found: Json, number: int, reason: Reason, title: str, failure: 
     """Return that a revision did not get to work."""
     revision, places = _revision(found, number), _PLACE.findall(failure)
     was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
-    log = Remedy(label="See its log", command=f"logs {_name(found)}")
+    log = Remedy(label="View logs", command=f"logs {_name(found)}")
     return Condition(
         reason=reason,
         title=title,
@@ -370,7 +372,7 @@ def _secret_remedies(found: Json, number: int, failure: str) -> tuple[Remedy, ..
     keys = [key] if key else dict.fromkeys(one["key"] for one in variables if one["secret"] == secret)
     commands = {key: texts.secret_set_command(_name(found), secret, key) for key in keys}
     return tuple(
-        Remedy(label=f"Store {key}", command=command) for key, command in commands.items() if command
+        Remedy(label=f"Set secret {key}", command=command) for key, command in commands.items() if command
     )
 
 
@@ -393,16 +395,16 @@ def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
     back = _back(found) if final and since == found["revision"] else ()
     run, frame = usual.typical, failed_calls.frame_of(usual.typical)
     show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
-    last = Remedy(label="See the last failure", command=show, page=f"runs/{run['id']}")
-    calls = f"{'At least ' if seen.has_more else ''}{texts.counted(count, 'call')} failed"
+    last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
+    calls = f"{('At least ' if seen.has_more else '')}{texts.counted(count, 'invocation')} failed"
     yield Condition(
         reason=Reason.CALLS_FAILED,
         level=Level.FAILED if final else Level.WAITS,
         title=calls
         + (f" since revision {since}" if since else "")
-        + ("" if final else ", and will be tried again"),
+        + ("" if final else " and will be retried"),
         cause=" in ".join(filter(None, (usual.message, usual.place))),
-        note=f"Revision {earlier} had no such failure." if back else "",
+        note=f"Revision {earlier} did not have this failure." if back else "",
         since=min(each["began_at"] for one in errors for each in one.runs),
         revision=since,
         by=_revision(found, since).get("by"),
@@ -418,22 +420,22 @@ def _questions(found: Json, seen: Observed) -> Iterator[Condition]:
         yield Condition(
             reason=Reason.APPROVAL,
             level=Level.ASKS,
-            title=f"A change by {by} waits for approval" if by else "A change waits for approval",
+            title=f"A change by {by} is pending approval" if by else "A change is pending approval",
             cause="; ".join(parked.get("summary") or ()) or texts.wanted(parked["type"]),
-            note="Somebody else has to approve it." if by else "",
+            note="Another user must approve it." if by else "",
             since=parked["parked_at"],
             by=by,
-            remedies=(Remedy(label="See the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
+            remedies=(Remedy(label="Review the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
         )
     for run, step in seen.asking:
         command = f"runs callback {run[: texts.RUN_CHARACTERS]} {quote(step['name'] or step['id'])} DATA"
         yield Condition(
             reason=Reason.QUESTION,
             level=Level.ASKS,
-            title="A run waits for an answer",
+            title="A run is waiting for a callback",
             cause=step["question"] or step["name"] or "",
             since=step["began_at"],
-            remedies=(Remedy(label="See the run and answer", command=command, page=f"runs/{run}"),),
+            remedies=(Remedy(label="Respond to the run", command=command, page=f"runs/{run}"),),
         )
     has_share = rollout.get("ready_at") and rollout["percent"] < 100
     if has_share and not (rollout["pause_seconds"] or rollout["failure"]):
@@ -451,23 +453,23 @@ def _questions(found: Json, seen: Observed) -> Iterator[Condition]:
 def _risks(found: Json) -> Iterator[Condition]:
     name = _name(found)
     again = Remedy(
-        label="Build again", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
+        label="Rebuild", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
     )
     if exposure := found.get("exposure"):
         worst, others = exposure["findings"][0], len(exposure["findings"]) - 1
-        fixed = f"fixed in {worst['fixed']}" if worst["fixed"] else "not fixed yet"
+        fixed = f"fixed in {worst['fixed']}" if worst["fixed"] else "no fix available"
         yield Condition(
             reason=Reason.VULNERABLE,
             level=Level.ASKS,
-            title="Its image has new vulnerabilities",
+            title="The image has new vulnerabilities",
             cause=f"{worst['id']} in {worst['package']}, {fixed}"
             + (f", and {others} more" if others else ""),
             since=exposure["found_at"],
             remedies=(again,),
         )
     if drift := found["drift"]:
-        see = Remedy(label="See what", command=f"diff {name} --drift", page=f"functions/{name}#drift")
-        title = "Others have changed its objects"
+        see = Remedy(label="View drift", command=f"diff {name} --drift", page=f"functions/{name}#drift")
+        title = "The function's Kubernetes objects have drifted"
         yield Condition(
             reason=Reason.DRIFT, level=Level.ASKS, title=title, since=drift["found_at"], remedies=(see,)
         )
@@ -475,17 +477,17 @@ def _risks(found: Json) -> Iterator[Condition]:
         yield Condition(
             reason=Reason.OUTDATED_WRAPPER,
             level=Level.ASKS,
-            title="It is public, and its runtime wrapper is outdated",
-            cause="callers can bypass its authentication until it is built again",
+            title="The function is public and its runtime wrapper is outdated",
+            cause="callers can bypass its authentication until it is rebuilt",
             remedies=(again,),
         )
     if found.get("deceivable"):
         yield Condition(
             reason=Reason.DECEIVABLE,
             level=Level.ASKS,
-            title="It was built by an earlier release",
-            cause="a direct call can make up the history of its runs, until it is deployed again",
-            remedies=(Remedy(label="Deploy it again", command=f"deploy FOLDER --name {name}"),),
+            title="The function was built by an earlier release",
+            cause="a direct request can forge the history of its runs until it is redeployed",
+            remedies=(Remedy(label="Redeploy", command=f"deploy FOLDER --name {name}"),),
         )
 
 
@@ -493,11 +495,11 @@ def _work(found: Json) -> Iterator[Condition]:
     rollout, build = found["rollout"] or {}, found["build"] or {}
     if build.get("status") in ("queued", "running"):
         queue = build.get("queue")
-        place = f"it is {queue['position']} of {queue['waiting']} in the queue" if queue else ""
+        place = f"position {queue['position']} of {queue['waiting']} in the queue" if queue else ""
         yield Condition(
             reason=Reason.BUILDING,
             level=Level.WAITS,
-            title="A build waits for its turn" if build["status"] == "queued" else "A build is under way",
+            title="A build is queued" if build["status"] == "queued" else "A build is in progress",
             cause=place or build.get("waits") or "",
             since=build["requested_at"],
             by=build.get("by"),
@@ -510,7 +512,7 @@ def _work(found: Json) -> Iterator[Condition]:
             level=Level.WAITS,
             title=f"Revision {found['revision']} is not ready yet",
             cause=rollout.get("waits") or "",
-            note=f"Revision {rollout['stable']} answers." if rollout["stable"] else "",
+            note=f"Revision {rollout['stable']} is serving traffic." if rollout["stable"] else "",
             since=rollout["began_at"],
             revision=found["revision"],
             by=newest.get("by"),
@@ -523,7 +525,7 @@ def promotions(found: Json) -> list[Remedy]:
     shares = {texts.next_share(found["rollout"]): ("", ""), 100: ("all", " --all")}
     return [
         Remedy(
-            label=f"Give revision {found['revision']} {part or f'{percent} % of the'} calls",
+            label=f"Send {part or f'{percent}% of'} traffic to revision {found['revision']}",
             command=f"promote {_name(found)}{flag if len(shares) > 1 else ''}",
             event="command.function.promote",
             data={"percent": percent},
@@ -535,7 +537,7 @@ def promotions(found: Json) -> list[Remedy]:
 def _back(found: Json) -> tuple[Remedy, ...]:
     """Return the way to the last revision that worked, if there is one."""
     number = texts.earlier(found)
-    return (_rollback(found, number, f"Go back to revision {number}"),) if number else ()
+    return (_rollback(found, number, f"Roll back to revision {number}"),) if number else ()
 
 
 def _rollback(found: Json, number: int, label: str) -> Remedy:
@@ -545,11 +547,11 @@ def _rollback(found: Json, number: int, label: str) -> Remedy:
 
 def _build_log(build: Json) -> Remedy:
     build_id = build["build_id"]
-    return Remedy(label="See the build's log", command=f"build logs {build_id}", page=f"builds/{build_id}")
+    return Remedy(label="View the build log", command=f"build logs {build_id}", page=f"builds/{build_id}")
 
 
 def _code(found: Json) -> Remedy:
-    return Remedy(label="Change the code", page=f"functions/{_name(found)}/code")
+    return Remedy(label="Edit the code", page=f"functions/{_name(found)}/code")
 
 
 def _revision(found: Json, number: int | None) -> Json:
@@ -563,10 +565,10 @@ def _name(found: Json) -> str:
 # What is wrong with the parts that all functions depend on.
 
 _PARTS: Final = {
-    "storage": "The storage of code",
-    "state": "The storage of functions' states",
-    "rabbitmq": "The server of RabbitMQ",
-    "dead letters": "The program that keeps dead letters",
+    "storage": "The code storage",
+    "state": "The state backend",
+    "rabbitmq": "The RabbitMQ server",
+    "dead letters": "The dead-letter service",
 }
 
 
@@ -603,18 +605,21 @@ def _trigger_remedies(why: str, look: Remedy) -> tuple[Remedy, ...]:
 
 def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
     """Return what is wrong with an environment: causes first, then what follows from them."""
-    doctor = (Remedy(label="Look for the cause", command="doctor"),)
+    doctor = (Remedy(label="Diagnose the problem", command="doctor"),)
     found = [
         Condition(
             reason=Reason.DEPENDENCY,
-            title=f"{_PARTS.get(name, name)} does not answer",
+            title=f"{_PARTS.get(name, name)} is unavailable",
             cause=why,
             remedies=doctor,
         )
         for name, why in seen.away.items()
     ]
     if seen.broker:
-        title, note = "The Broker takes no events", "No function gets any, and no build is rolled out."
+        title, note = (
+            "The Broker is not accepting events",
+            "Functions receive no events, and builds are not rolled out.",
+        )
         found += [
             Condition(reason=Reason.DEPENDENCY, title=title, cause=seen.broker, note=note, remedies=doctor)
         ]
@@ -622,13 +627,13 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
         found += [
             Condition(
                 reason=Reason.UNDELIVERED,
-                title="The Broker drops events",
+                title="The Broker is dropping events",
                 cause="\n".join(seen.unready_triggers),
                 remedies=_trigger_remedies(seen.unready_triggers[0], doctor[0]),
             )
         ]
     if seen.unknown:
-        title = f"The state has lost {texts.counted(len(seen.unknown), 'function')}"
+        title = f"The state backend is missing {texts.counted(len(seen.unknown), 'function')}"
         found += [
             Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(seen.unknown), remedies=doctor)
         ]
@@ -637,21 +642,21 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
             reason=Reason.TASK_FAILING,
             title=f'The background task "{failure["task"]}" keeps failing',
             cause=failure["error"],
-            note="The log of the automation service has the details.",
+            note="See the control plane's log for details.",
             since=failure["since"],
             remedies=doctor,
         )
         for failure in seen.failing_tasks
     ]
     for name, count in sorted(seen.backlog.items(), key=lambda one: -one[1]):
-        get = (Remedy(label="See the function", command=f"get {name}", page=f"functions/{name}"),)
-        title = f"{texts.counted(count, 'event')} wait for {name}"
+        get = (Remedy(label="View the function", command=f"get {name}", page=f"functions/{name}"),)
+        title = f"{texts.counted(count, 'event')} queued for {name}"
         found += [Condition(reason=Reason.BACKLOG, title=title, remedies=get if "/" in name else doctor)]
     for count, title, flag, query in (
         (seen.dead_letters, "could not be delivered", "", ""),
-        (seen.poison, "came back too often", " --poison", "?place=poison"),
+        (seen.poison, "failed too many replays", " --poison", "?place=poison"),
     ):
-        see = Remedy(label="See what has failed", command=f"dead ls{flag}", page=f"dead-letters{query}")
+        see = Remedy(label="View dead letters", command=f"dlq ls{flag}", page=f"dead-letters{query}")
         said = f"{texts.counted(count, 'event')} {title}"
         if count:
             found += [Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=said, remedies=(see,))]

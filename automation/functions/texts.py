@@ -47,19 +47,22 @@ def secret_set_command(name: str, secret: str, key: str) -> str:
 def share(rollout: Mapping[str, Any] | None) -> str:
     """Return what the newest revision does, as the rest of a sentence; `rollout` is the description's."""
     if rollout is None:
-        return "has all of the traffic"
+        return "receives all traffic"
     if rollout["failure"]:
-        return "does not work"
+        return "has failed"
     percent = rollout["percent"] or next_share(rollout)
-    part = "all" if percent == 100 else f"{percent} %"
+    part = "all" if percent == 100 else f"{percent}% of"
     if not rollout["ready_at"]:
-        return f"gets {part} of the traffic once it is ready"
+        return f"will receive {part} traffic once it is ready"
     if percent == 100:
-        return "has all of the traffic"
+        return "receives all traffic"
     if not rollout["pause_seconds"]:
-        return f"has {part} of the traffic and waits to be promoted"
+        return f"receives {part} traffic and is waiting to be promoted"
     following = next_share(rollout)
-    return f"has {part} of the traffic, and gets {following} % by itself after {rollout['pause_seconds']} s"
+    return (
+        f"receives {part} traffic and advances to {following}% automatically after "
+        f"{rollout['pause_seconds']} s"
+    )
 
 
 def next_share(rollout: Mapping[str, Any] | None) -> int:
@@ -70,11 +73,11 @@ def next_share(rollout: Mapping[str, Any] | None) -> int:
 def standing(found: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
     """Return what one of a function's revisions does, as `share` does for the newest one."""
     if revision["failure"]:
-        return "was given up"
+        return "was aborted"
     if revision["revision"] == found["revision"]:
         return share(found["rollout"])
     if percent := traffic(found, revision):
-        return f"has {'all' if percent == 100 else f'{percent} %'} of the traffic"
+        return f"receives {('all' if percent == 100 else f'{percent}% of')} traffic"
     return "was replaced" if revision["ready_at"] else "was replaced before it was ready"
 
 
@@ -84,10 +87,10 @@ def counted(count: int, noun: str) -> str:
 
 
 def progress(said: Mapping[str, Any]) -> str:
-    """Return how far a Job is, as it logs: `page 3, 30 %`; the value may be a share of 1, or a text."""
+    """Return how far a Job is, as it logs: `page 3, 30%`; the value may be a share of 1, or a text."""
     value, message = said["value"], said["message"]
     is_share = isinstance(value, int | float) and 0 <= value <= 1
-    return f"{message}, {f'{value:.0%}'.replace('%', ' %') if is_share else value}"
+    return f"{message}, {f'{value:.0%}' if is_share else value}"
 
 
 def change(revision: Mapping[str, Any]) -> str:
@@ -102,7 +105,7 @@ def commit(revision: Mapping[str, Any]) -> str:
         return ""
     count = found["files"]
     files = f", {count} {'file' if count == 1 else 'files'}" if count else ""
-    return str(found["id"])[:7] + (" and changes that are not committed" if found["edited"] else files)
+    return str(found["id"])[:7] + (" with uncommitted changes" if found["edited"] else files)
 
 
 def traffic(found: Mapping[str, Any], revision: Mapping[str, Any]) -> int:
@@ -124,7 +127,7 @@ def kind(event_type: str) -> str:
 def call_kind(event_type: str) -> str:
     """Return the kind of a call's event; those that only carry a call are calls."""
     said = kind(event_type)
-    return "call" if said.startswith("invoke.") or said == "parser.start" else said
+    return "invocation" if said.startswith("invoke.") or said == "parser.start" else said
 
 
 _OTHERS: Final = {
@@ -132,7 +135,7 @@ _OTHERS: Final = {
     "command.service.delete": "delete",
     "command.build.cancel": "cancel the build",
     "build.complete": "roll out the build",
-    "command.function.promote": "change the traffic",
+    "command.function.promote": "change the traffic split",
 }
 """What events want with a function, but for deployments, by their kind."""
 
@@ -151,7 +154,7 @@ def _wish(said: str, plan: Mapping[str, Any]) -> str:
     if said in _OTHERS:
         return _OTHERS[said]
     if restored := (plan.get("reply") or {}).get("restored"):
-        return f"go back to revision {restored}"
+        return f"roll back to revision {restored}"
     after = plan.get("revision_after")
     if after and after != plan.get("revision_before"):
         return f"deploy revision {after}"
@@ -162,7 +165,7 @@ def wanted(event_type: str) -> str:
     """Return what the sender of a plan wants, where the plan is not read."""
     said = kind(event_type)
     if said == "command.function.rollback":
-        return "go back to an earlier revision"
+        return "roll back to an earlier revision"
     return intention(said, None, "it") if said in _OTHERS else "deploy a change"
 
 
@@ -188,14 +191,17 @@ def deed(revisions: Sequence[Mapping[str, Any]], place: int) -> tuple[str, str]:
     one, before = revisions[place], next(iter(revisions[place + 1 :]), None)
     who, number = str(one.get("by") or ""), one["revision"]
     if one["restored"] and str(one["event_id"]).startswith(_BY_ITSELF):
-        return "", f"Revision {one['restored']} runs again, as revision {number}: the one before did not work"
+        return "", (
+            f"Automatically rolled back to revision {one['restored']} as revision {number}: the "
+            "previous revision failed"
+        )
     if one["restored"]:
-        as_new = f"to revision {one['restored']}, as revision {number}"
-        return who, f"went back {as_new}" if who else f"Somebody went back {as_new}"
+        as_new = f"to revision {one['restored']} as revision {number}"
+        return who, f"rolled back {as_new}" if who else f"Rolled back {as_new}"
     if before and one["image_uri"] == before["image_uri"]:
         return (
             who,
-            f"changed settings, as revision {number}" if who else f"Settings changed, as revision {number}",
+            f"changed settings in revision {number}" if who else f"Settings changed in revision {number}",
         )
     return who, f"deployed revision {number}" if who else f"Revision {number} was deployed"
 
@@ -220,23 +226,23 @@ def earlier(found: Mapping[str, Any]) -> int | None:
 
 
 _AWAITED: Final = {
-    "callback": "an answer",
-    "wait": "the end of a pause",
+    "callback": "a callback",
+    "wait": "a timer",
     "condition": "a condition",
-    "step": "the next try",
+    "step": "a retry",
     "invoke": "a function",
 }
 
 
 def answer(by: str | None, result: Any, *, failed: bool = False) -> str:
-    """Return who has answered the question of a durable run, and what: `Vera said no`."""
+    """Return who has answered the question of a durable run, and what: `Vera responded no`."""
     if isinstance(result, bool) and not failed:
-        return f"{by or 'Somebody'} said {'yes' if result else 'no'}"
-    return f"{by or 'Somebody'} answered{' with an error' if failed else ''}"
+        return f"{by or 'Someone'} responded {('yes' if result else 'no')}"
+    return f"{by or 'Someone'} responded{(' with an error' if failed else '')}"
 
 
 def awaited(step: Mapping[str, Any]) -> str:
-    """Return what a durable run waits for, by one of its steps: `an answer: approval`."""
+    """Return what a durable run waits for, by one of its steps: `a callback: approval`."""
     if step["type"] == "handler":
         times = "once" if step["attempts"] == 1 else f"{step['attempts']} times in a row"
         return f"its handler, which failed {times}"
@@ -271,7 +277,7 @@ def ahead(moment: str, now: datetime.datetime) -> str:
     then = datetime.datetime.fromisoformat(moment).astimezone(datetime.UTC)
     seconds = max(0, int((then - now).total_seconds()))
     if not seconds:
-        return "any moment"
+        return "shortly"
     if seconds < 12 * 3600:
         size, unit = (1, "s") if seconds < 120 else (60, "min") if seconds < 7200 else (3600, "hours")
         return f"in {seconds // size} {unit}"

@@ -142,13 +142,13 @@ def repeated(state: FunctionState, meta: EventMeta) -> Decision:
     The recorded state is applied again, and the context of the build that the event ended is removed again.
     That completes the work if the process ended, or a deletion failed, after the state was recorded.
     """
-    message = f"event {meta.id} was handled before; nothing was changed"
+    message = f"event {meta.id} was already processed; nothing was changed"
     reply = Reply(status="skipped", message=message, decided=False, repeated=True)
     if (seen := state.find(meta)) is None:
         return state, (reply_command(meta, reply),)
-    message = f"event {meta.id} was handled at {seen.at.isoformat()} and answered {seen.status}"
+    message = f"event {meta.id} was already processed at {seen.at.isoformat()} with status {seen.status}"
     reply = replace(reply, message=message, fields=dict(seen.fields))
-    apply = ApplyStack(message=f"{meta.type} {meta.id}: repeated")
+    apply = ApplyStack(message=f"{meta.type} {meta.id}: duplicate")
     return state, (apply, *_given_up(state, seen), reply_command(meta, reply))
 
 
@@ -179,7 +179,7 @@ class InvalidTransition(PlatformError):
 
     def __init__(self, state: FunctionState, stimulus: Stimulus) -> None:
         recent = tuple(f"{seen.at.isoformat()} {seen.type} -> {seen.status}" for seen in state.handled[-5:])
-        message = f"{state.function} is {state.phase}: {kind(stimulus).__name__} has no meaning here"
+        message = f"{state.function} is {state.phase}: {kind(stimulus).__name__} is not valid in this phase"
         super().__init__(message, details=recent)
 
 
@@ -271,7 +271,9 @@ class Transition:
         decides = deploys or isinstance(event, BuildRequest | FunctionRollback)
         if decides and trial and trial.is_open and trial is self.state.trial:
             state = replace(state, trial=replace(trial, is_dropped=True))
-            answer = answer.with_notes([f"what waited in trial {trial.id} is not rolled out any more"])
+            answer = answer.with_notes(
+                [f"the change that was waiting in replay test {trial.id} was discarded"]
+            )
         if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
             state = replace(state, jobs=event.jobs)
         handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]

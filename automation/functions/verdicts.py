@@ -7,15 +7,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from automation.functions.error_texts import NOT_MADE, error_class
+from automation.functions.error_texts import NOT_MADE, NOT_RUN_PREFIXES, error_class
 from monitor.trial.comparison import DIFFERS, FAILS, MENDED, SAME, UNJUDGED
 
 _SAYS: Final = {
-    SAME: ("answers the same", "answer the same"),
-    MENDED: ("failed and now works", "failed and now work"),
+    SAME: ("returns the same response", "return the same response"),
+    MENDED: ("failed before and now succeeds", "failed before and now succeed"),
     DIFFERS: ("differs", "differ"),
     FAILS: ("fails", "fail"),
-    UNJUDGED: ("is not judged", "are not judged"),
+    UNJUDGED: ("is inconclusive", "are inconclusive"),
 }
 _GROUPS: Final = 4
 """Ways to differ or to fail that are recorded, of each kind; the report has all."""
@@ -23,11 +23,16 @@ _CHARACTERS: Final = 300
 _ANY_ERROR: Final = "an error"
 _OWN_ERRORS: Final = ("the function's process ended", "ENDED")
 """Errors that `monitor.trial.caller` reports in place of a function."""
+_WHOLE_RESPONSE: Final = ("the response", "the answer")
+"""The displayed name for a difference in the whole response, and its name in reports and stored records."""
 _PLACE: Final = re.compile(r" in (?P<file>[\w./@-]{1,200}\.(?:py|go|[cm]?[jt]sx?)), line \d{1,9}\Z")
 _URL_PATH: Final = re.compile(r"(://)(?:[^/\s@]*+@)?([^/?\s]*+).*", re.DOTALL)
 _FIELD: Final = re.compile(r"(?:[A-Za-z_$][A-Za-z_$-]{0,40}+\d{0,3}+[A-Za-z_]{0,20}+|\[\])(?:\[\])*+")
 """A key that looks like a field name. Addresses, ids and numbers that a response uses as keys do not."""
-_SECTION: Final = re.compile(r"(\b(?:\d+|call) (?:differs? \(|fails?: |(?:is|are) not judged: ))")
+_SECTION: Final = re.compile(
+    r"(\b(?:\d+|invocation|call) (?:differs? \(|fails?: |(?:is|are) (?:inconclusive|not judged): ))"
+)
+"""Start of a section of a verdict. Stored plans of version 0.2.0 have `call` and `not judged`."""
 _SECTION_END: Final = re.compile(r"\)?(?:, and others)?(?:, |; it is slower: \d+ ms instead of \d+ ms)?\Z")
 
 
@@ -71,11 +76,13 @@ class Verdict:
     def text(self) -> str:
         """All of it in one sentence."""
         if not self.groups:
-            return summarize_failure(self.failure) or f"not judged: {self.unjudged}"
+            return summarize_failure(self.failure) or f"inconclusive: {self.unjudged}"
         calls = sum(one.calls for one in self.groups)
         said = ", ".join(self._of(kind) for kind in _SAYS if self._count(kind))
         whole = (
-            f"of the last {calls} calls {said}" if calls > 1 else f"the last call {said.removeprefix('1 ')}"
+            f"of the last {calls} invocations, {said}"
+            if calls > 1
+            else f"the last invocation {said.removeprefix('1 ')}"
         )
         return whole + (f"; it is slower: {self.slower}" if self.slower else "")
 
@@ -127,8 +134,11 @@ def summarize(kind: str, what: str) -> str:
 
 def summarize_failure(failure: str) -> str:
     """Return why a trial failed, without the text of an exception in the program that replays the calls."""
-    name = error_class(failure.removeprefix(NOT_MADE)) if failure.startswith(NOT_MADE) else ""
-    return NOT_MADE + name if name else failure
+    for prefix in NOT_RUN_PREFIXES:
+        if failure.startswith(prefix):
+            cause = failure.removeprefix(prefix)
+            return NOT_MADE + (error_class(cause) or cause)
+    return failure
 
 
 def summarize_plan_line(line: str) -> str:
@@ -139,7 +149,7 @@ def summarize_plan_line(line: str) -> str:
     start, *sections = _SECTION.split(verdict)
     parts = [about, separator, summarize_failure(start)]
     for heading, text in zip(sections[::2], sections[1::2], strict=True):
-        kind = DIFFERS if heading.endswith("(") else UNJUDGED if "judged" in heading else FAILS
+        kind = DIFFERS if heading.endswith("(") else FAILS if " fail" in heading else UNJUDGED
         end = _SECTION_END.search(text)
         assert end is not None  # the pattern also matches nothing
         ending = end[0] if kind == DIFFERS else end[0].removeprefix(")")
@@ -148,4 +158,6 @@ def summarize_plan_line(line: str) -> str:
 
 
 def _summarize_field(path: str) -> str:
-    return path if path == "the answer" or all(map(_FIELD.fullmatch, path.split("."))) else "…"
+    if path in _WHOLE_RESPONSE:
+        return _WHOLE_RESPONSE[0]
+    return path if all(map(_FIELD.fullmatch, path.split("."))) else "…"

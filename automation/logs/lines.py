@@ -111,9 +111,9 @@ def _call(told: Mapping[str, Any]) -> str:
     what = f"{texts.call_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
     ms: Any = call.get("duration_ms") if isinstance(call, dict) else None
     took = texts.seconds(ms / 1000) if _is_duration(ms) else ""
-    done = "was handled"
+    done = "succeeded"
     if request := request_of(told):
-        what, done = request, f"was answered with {told['http'].get('status')}"
+        what, done = request, f"returned {told['http'].get('status')}"
     if told["message"] == _HANDLED:
         return f"{what} {done}" + (f" in {took}" if took else "")
     error = str(told.get("error") or "").partition("\n")[0]

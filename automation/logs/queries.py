@@ -186,7 +186,7 @@ class FunctionLog:
         try:
             piece.extend(islice(self._earlier, _PIECE_LINES))
         except PlatformError as error:
-            missing = f"earlier ones: {error.message}"  # the iterator has ended with that
+            missing = f"earlier lines: {error.message}"  # the iterator has ended with that
         if piece:
             return Part(lines=tuple(piece), unread=missing)
         began, pods = self._system.monotonic(), self._present()
@@ -349,7 +349,7 @@ class CorrelatedLogs:
         self._logs = logs
         self._kept = kept
         self._directory = directory
-        self._searches = BoundedExecutor(_SEARCHES, _MAX_WAITING, "searches in logs are under way", system)
+        self._searches = BoundedExecutor(_SEARCHES, _MAX_WAITING, "log searches are in progress", system)
 
     async def find(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
         """Return the lines between two times in nanoseconds. Raises DependencyUnavailable, Saturated."""

@@ -171,10 +171,10 @@ def _sent(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent)
             raise EventRefused("its sink is no longer configured")
         guarded.send(message(event, function))
     except DependencyUnavailable as error:
-        _LOG.warning("an event could not be sent", extra={**extra, "kl_error": error.message})
+        _LOG.warning("failed to send an event", extra={**extra, "kl_error": error.message})
         return "failed"
     except EventRefused as error:
-        _LOG.error("an event was refused and is given up", extra={**extra, "kl_error": str(error)})
+        _LOG.error("event rejected by the sink; dropping it", extra={**extra, "kl_error": str(error)})
         return "refused"
     return "sent"
 
@@ -264,10 +264,10 @@ class OutboxSender:
         except PlatformError as error:
             tries = self._tries[stack] = self._tries.get(stack, 0) + 1
             delay, extra = retry_delay(tries), {"kl_stack": stack, "kl_error": error.message}
-            _LOG.debug("the events of a stack are sent again later", extra=extra)
+            _LOG.debug("failed to send the events of a stack; will retry", extra=extra)
         except Exception:
             # A defect in one stack must not block the events of the others.
-            _LOG.exception("the events of a stack are not sent", extra={"kl_stack_name": stack})
+            _LOG.exception("failed to send the events of a stack", extra={"kl_stack_name": stack})
             delay = MAX_DELAY_SECONDS
         if delay is not None:
             self.schedule(stack, delay)
@@ -343,8 +343,8 @@ class Outbox:
         waiting = self._unsent(before)  # unsent events stay, whatever the transition
         if made and len(waiting) >= LONGEST:
             raise DependencyUnavailable(
-                f"{len(waiting)} events of {decided.function} wait for the broker to take them, which is the "
-                "limit; send the event again when the broker is back"
+                f"{len(waiting)} events of {decided.function} are waiting to be sent to the Broker, which "
+                "is the limit; retry when the Broker is available"
             )
         return replace(decided, outbox=(*waiting, *made))
 
@@ -383,7 +383,7 @@ class Outbox:
             if left:
                 self._waiting[stack] = left[0].at
         if left:
-            raise DependencyUnavailable(f"{len(left)} events of {state.function} are not sent yet")
+            raise DependencyUnavailable(f"{len(left)} events of {state.function} have not been sent yet")
 
     def _remember(self, sent: Iterable[OutboxEvent]) -> None:
         with self._lock:

@@ -342,20 +342,24 @@ def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
     """Yield what begins or ends: plans that wait, failed builds and revisions, drift, vulnerabilities."""
     before, after, name = change.before, change.after, change.after.function.name
     if change.parks and (plan := after.parked):
-        summary = f"a change of {name} waits for approval: it trips {', '.join(plan.rules)}"
+        summary = f"a change to {name} is pending approval (gates: {', '.join(plan.rules)})"
         ids = {"planId": plan.plan_id, "eventId": plan.id, "eventType": plan.type}
         lines = "; ".join(plan.summary or plan.steps)
         yield _Alert("PlanParked", False, summary, lines, plan.at, ids, until=plan.expires_at)
     for build in _ends(change):
         failed, since = build.status is BuildStatus.FAILED, build.failing_since or change.now
         if failed or (build.status is BuildStatus.SUCCEEDED and build.failing_since):
-            summary = f"the build of {name} failed ({build.reason})" if failed else f"{name} builds again"
+            summary = (
+                f"the build of {name} failed ({build.reason})"
+                if failed
+                else f"{name} builds successfully again"
+            )
             ids = {"buildId": build.build_id, "jobName": build.job_name}
             yield _Alert("BuildFailed", not failed, summary, build.message, since, ids, build.reason)
     if after.deployment:
         yield from _revision_alerts(before, after, after.deployment)
     if drift := _changed_drift(before, after):
-        summary = f"{name} is {'not' if after.drift else 'again'} as it was deployed"
+        summary = f"{name} {('has drifted from' if after.drift else 'again matches')} its deployed state"
         yield _Alert("FunctionDrifted", after.drift is None, summary, drift.names, drift.found_at, {})
     if after.deployment:
         yield from _vulnerability_alerts(before.exposed, after.exposed, name)
@@ -365,13 +369,13 @@ def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deploy
     name, since = after.function.name, newest.deployed_at
     if bad := _failed_revision(before, after):
         failed, reason, message = bad
-        instead = f", revision {newest.restored} runs again" if newest.number != failed.number else ""
-        summary = f"revision {failed.number} of {name} does not work{instead}"
+        instead = f"; rolled back to revision {newest.restored}" if newest.number != failed.number else ""
+        summary = f"revision {failed.number} of {name} failed{instead}"
         yield _Alert(
             "RevisionFailed", False, summary, message, since, {"revision": str(failed.number)}, reason
         )
     elif _has_recovered(before, after):
-        summary = f"{name} is ready again, with revision {newest.number}"
+        summary = f"{name} is ready again with revision {newest.number}"
         yield _Alert("RevisionFailed", True, summary, None, since, {"revision": str(newest.number)})
 
 
@@ -381,8 +385,10 @@ def _vulnerability_alerts(known: Exposure | None, found: Exposure | None, name: 
     new = [one for one in found.findings if (one.id, one.package) not in told] if found else []
     exposure = found or known
     if exposure and (new or not found):
-        summary = f"the image that {name} runs has new vulnerabilities: {len(new)}"
-        summary = summary if new else f"{name} runs without the vulnerabilities that were found"
+        summary = f"the deployed image of {name} has new vulnerabilities: {len(new)}"
+        summary = (
+            summary if new else f"the deployed image of {name} no longer has the reported vulnerabilities"
+        )
         findings, image = ", ".join(map(str, new or exposure.findings)), {"imageUri": exposure.image}
         yield _Alert("ImageVulnerable", not new, summary, findings, exposure.found_at, image, VULNERABILITIES)
 

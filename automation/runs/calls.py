@@ -401,7 +401,8 @@ class KeptCalls:
                 self.keep_report(new.function, {})
         except PlatformError as error:  # nobody is shown it, and the bucket's lifecycle deletes it
             _LOG.warning(
-                "calls are not erased", extra={"kl_function": str(new.function), "kl_error": error.message}
+                "failed to delete invocation history",
+                extra={"kl_function": str(new.function), "kl_error": error.message},
             )
 
     def _store(self, state: FunctionState, new: Iterable[Call]) -> bool:
@@ -422,7 +423,9 @@ class KeptCalls:
         except PlatformError:
             raise
         except Exception:
-            _LOG.exception("invocations of a function are not listed", extra={"kl_function": str(function)})
+            _LOG.exception(
+                "failed to list the invocations of a function", extra={"kl_function": str(function)}
+            )
             return []
 
     def _in_pods(self, state: FunctionState) -> Iterator[Call]:

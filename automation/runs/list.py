@@ -97,7 +97,7 @@ class FailedCalls:
         failed = NOT_HANDLED in line.text
         if not (failed or self._events):
             return None
-        with Isolated("a log line cannot be parsed", kl_function=str(self._function)):
+        with Isolated("failed to parse a log line", kl_function=str(self._function)):
             if record := last_of_call(line):
                 event = Cause.of({"subject": request_of(record), **record["cloudevent"]})
                 if failed:
@@ -370,7 +370,7 @@ class Runs:
             self._failed = {key: kept for key, kept in self._failed.items() if entry.run_id not in key.runs}
         except PlatformError as error:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
-            _LOG.warning("a call is not kept as a run", extra=extra)
+            _LOG.warning("failed to record an invocation as a run", extra=extra)
 
     async def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
         """Return the failed calls of the last day: of one function, or of all, a few seconds old at most."""

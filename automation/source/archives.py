@@ -73,8 +73,8 @@ def named(code: Code) -> Code:
             continue
         if path in found:
             problems.append(
-                f"{shown(path)!r} is there twice, in Unicode forms that look the same or with "
-                "\\ for /; delete one of the two"
+                f"duplicate path {shown(path)!r}: two names differ only in Unicode normalization or in \\ "
+                "versus /; delete one of them"
             )
         found[path] = old
     if problems:
@@ -157,7 +157,7 @@ def _readable() -> Iterator[None]:
     try:
         yield
     except _BROKEN as error:
-        raise InvalidEvent(f"the archive cannot be read: {error}; pack and upload it again") from error
+        raise InvalidEvent(f"cannot read the archive: {error}; recreate it and upload it again") from error
 
 
 def _unpacked(code: Code, limits: Limits, files: contextlib.ExitStack, handler: str) -> Code:
@@ -170,7 +170,8 @@ def _unpacked(code: Code, limits: Limits, files: contextlib.ExitStack, handler: 
         return (_zip if head.startswith(_ZIP) else _tar)(file, limits, files, handler)
     if _OTHERS.match(head):
         raise InvalidEvent(
-            "the archive is packed in a way that is not read; use a zip, or a tar by `tar czf`"
+            "the archive uses an unsupported compression format; use zip, or create a tar archive with "
+            "`tar czf`"
         )
     return code
 
@@ -184,7 +185,7 @@ def _spooled(pieces: Iterable[bytes], files: contextlib.ExitStack) -> IO[bytes]:
     except OSError as error:
         if isinstance(error, gzip.BadGzipFile):
             raise
-        raise DependencyUnavailable(f"the archive cannot be kept: {error.strerror}") from error
+        raise DependencyUnavailable(f"cannot store the archive: {error.strerror}") from error
     spool.seek(0)
     return spool
 
@@ -196,7 +197,7 @@ def _decompressed(packed: IO[bytes], limits: Limits) -> Iterator[bytes]:
         while piece := plain.read(PIECE_BYTES):
             found += len(piece)
             if found > most:
-                raise InvalidEvent(f"the archive unpacks to more than {most} bytes, which is the limit")
+                raise InvalidEvent(f"the extracted archive exceeds the limit of {most} bytes")
             yield piece
 
 
@@ -205,7 +206,7 @@ def _tar(plain: IO[bytes], limits: Limits, files: contextlib.ExitStack, handler:
     found: dict[str, tarfile.TarInfo] = {}
     for number, member in enumerate(archive):
         if number >= limits.listed:
-            raise InvalidEvent(f"the archive has more than {limits.listed} members, which is the limit")
+            raise InvalidEvent(f"the archive exceeds the limit of {limits.listed} entries")
         if not member.isdir():
             found[_relative(member.name)] = member
     problems: dict[str, str] = {}
@@ -230,21 +231,24 @@ def _followed(path: str, found: Mapping[str, tarfile.TarInfo], problems: dict[st
         if member.isreg():
             return member
         if not (member.issym() or member.islnk()):
-            problems[path] = f"{path} is a device or a pipe; leave it out"
+            problems[path] = f"{path} is a device or a pipe; remove it from the archive"
             return member
         base = posixpath.dirname(place) if member.issym() else ""
         place = posixpath.normpath(posixpath.join(base, member.linkname))
         if place.startswith(("/", "../")) or place == "..":
-            problems[path] = f"{path} is a link out of the folder, to {member.linkname[:200]!r}; leave it out"
+            problems[path] = (
+                f"{path} is a link to {member.linkname[:200]!r}, which is outside the directory; "
+                "remove it from the archive"
+            )
             return member
         if place not in found:
             problems[path] = (
-                f"{path} is a link to {member.linkname[:200]!r}, which is no file of the archive; "
-                "pack with `tar -h`"
+                f"{path} is a link to {member.linkname[:200]!r}, which is not a file in the archive; "
+                "create the archive with `tar -h`"
             )
             return member
         member = found[place]
-    problems[path] = f"{path} is a link that leads in circles; leave it out"
+    problems[path] = f"{path} is a circular link; remove it from the archive"
     return member
 
 
@@ -280,15 +284,22 @@ def _check_directory(packed: IO[bytes], limits: Limits) -> None:
     end = tail.rfind(_ZIP_END)
     directory = int.from_bytes(tail[end + 12 : end + 16], "little") if end >= 0 else 0
     if _ZIP64_END in tail or directory > limits.files * _ENTRY_BYTES:
-        raise InvalidEvent(f"the zip's directory is too big for {limits.files} files, which is the limit")
+        raise InvalidEvent(
+            f"the zip file's central directory is too large for the limit of {limits.files} files"
+        )
 
 
 def _entry_problem(path: str, entry: zipfile.ZipInfo) -> str:
     kind = stat.S_IFMT(entry.external_attr >> 16)
     if kind not in (0, stat.S_IFREG):
-        return f"{path} is a link or a device, which a zip may not hold; use a tar, or leave it out"
+        return (
+            f"{path} is a link or a device, which is not supported in a zip file; use a tar archive, "
+            "or remove it"
+        )
     if entry.flag_bits & 1 or entry.compress_type not in _ZIP_METHODS:
-        return f"{path} is encrypted or packed in a way that is not known; use zip's usual one"
+        return (
+            f"{path} is encrypted or uses an unsupported compression method; use the default zip compression"
+        )
     return ""
 
 
@@ -310,7 +321,7 @@ def _code(
     top = _only_folder(code)
     code = without_installed(code.chosen({path.removeprefix(top): path for path in code}))
     if not code:
-        raise InvalidEvent("the archive holds no files; pack the parser's folder again")
+        raise InvalidEvent("the archive contains no files; recreate it from the function's directory")
     _refuse([problems[member.place] for member in code.members.values() if member.place in problems])
     limits.refuse(code.sizes)
     if all(member.executable for member in code.members.values()):

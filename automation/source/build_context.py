@@ -137,8 +137,8 @@ def _own_files(
     entry, code = detected.entry, monorepos.inside(whole, folder)
     if not HANDLER.fullmatch(entry):
         raise handler_files.InvalidManifest(
-            f"{entry} holds the handler, and its name is not of letters, digits, '.', '-' and '_'; "
-            f"name it {detected.language.entries[0]}"
+            f"the name of the handler file {entry} may contain only letters, digits, '.', '-' and '_'; "
+            f"rename it to {detected.language.entries[0]}"
         )
     monorepos.refuse(code, detected.language, whole, folder)
     called = detected.called(code)
@@ -180,7 +180,7 @@ def pack(
         spool.seek(0)
     except OSError as error:
         spool.close()
-        raise DependencyUnavailable(f"the build context cannot be kept: {error.strerror}") from error
+        raise DependencyUnavailable(f"cannot store the build context: {error.strerror}") from error
     except BaseException:
         spool.close()
         raise
@@ -274,7 +274,9 @@ def _whole(path: str, size: int, pieces: Iterable[bytes]) -> Iterator[bytes]:
         found += len(piece)
         yield piece
     if found != size:
-        raise DependencyUnavailable(f"{path} had {size} bytes when listed and {found} when read; send again")
+        raise DependencyUnavailable(
+            f"{path} had {size} bytes when listed but {found} when read; resend the event"
+        )
 
 
 def files_of(unpacked: Code, handler: str) -> Code:
@@ -317,7 +319,7 @@ def files_in(kept: IO[bytes], handler: str, executable: set[str]) -> Iterator[It
         with tarfile.open(fileobj=kept, mode="r:gz") as archive:
             yield _files(archive, handler, executable)
     except (tarfile.TarError, EOFError, OSError) as error:
-        raise DependencyUnavailable(f"the build context cannot be read: {error}") from error
+        raise DependencyUnavailable(f"cannot read the build context: {error}") from error
 
 
 def code_of(kept: IO[bytes], handler: str) -> IO[bytes]:

@@ -57,8 +57,8 @@ class Code(Mapping[str, bytes]):
             member = self.members[path]
             if member.size + sum(map(len, self.held.values())) > MAX_TEXT_BYTES:
                 raise InvalidEvent(
-                    f"{path} and what else tells how the parser is built have over {MAX_TEXT_BYTES} bytes; "
-                    "make them smaller"
+                    f"{path} and the other files that configure the build exceed {MAX_TEXT_BYTES} bytes "
+                    "in total; reduce their size"
                 )
             self.held[path] = b"".join(next(self.opener([member])))
         return self.held[path]

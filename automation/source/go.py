@@ -278,12 +278,12 @@ def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram
     for path, found in imports.items():
         if any(one.startswith(_DURABLE_SDK) for one in found):
             raise InvalidManifest(
-                f"{path} imports AWS's durable execution SDK for Go, which functions cannot use yet; durable "
-                "functions are written in Python, JavaScript or TypeScript"
+                f"{path} imports the AWS durable execution SDK for Go, which is not supported yet; write "
+                "durable functions in Python, JavaScript or TypeScript"
             )
     package = _PACKAGE.search(sources[entry])
     if package is None:
-        raise InvalidManifest(f"{entry} has no package clause; begin it with `package parser`")
+        raise InvalidManifest(f"{entry} has no package clause; start it with `package parser`")
     in_code = package[1] == "main"
     place, name = place_of(code, entry), named.rpartition(".")[2]
     _refuse_taken(code, {GO_FOLDER, place.within(GO_FOLDER), posixpath.join(folder, GO_MAIN)})
@@ -293,7 +293,7 @@ def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram
     handler = _handler(sources.values(), entry, name, exported=not in_code)
     if in_code and _has(sources.values(), "main"):
         raise InvalidManifest(
-            f"there is a func main, and the platform's wrapper has its own; take it away and keep {handler}"
+            f"func main conflicts with the runtime wrapper's main function; remove it and keep {handler}"
         )
     return GoProgram(
         handler=handler,
@@ -338,8 +338,8 @@ def _handler(sources: Iterable[str], entry: str, named: str, *, exported: bool) 
         if _has(sources, name):
             return name
     raise InvalidManifest(
-        f"{entry} has none of the functions {', '.join(dict.fromkeys(names))}; "
-        "write `func Handler(event map[string]any) (map[string]any, error)`"
+        f"{entry} defines none of the functions {', '.join(dict.fromkeys(names))}; add `func "
+        "Handler(event map[string]any) (map[string]any, error)`"
     )
 
 
@@ -368,13 +368,15 @@ def _refuse_taken(code: Mapping[str, bytes], own: set[str]) -> None:
     for path in code:
         if taken := own & {path, *map(str, PurePosixPath(path).parents)}:
             name = posixpath.basename(taken.pop())
-            raise InvalidManifest(f"the name {name} is the wrapper's; give that file another one")
+            raise InvalidManifest(f"the name {name} is reserved for the runtime wrapper; rename the file")
 
 
 def _main(code: Mapping[str, bytes], place: Place, handler: str, in_code: bool) -> str:
     module = module_of(code, place.within("go.mod"))
     if not _PATH.fullmatch(place.package):
-        raise InvalidManifest(f"Go has no packages in folders like {place.package!r}; give it another name")
+        raise InvalidManifest(
+            f"Go does not allow a package in a directory named {place.package!r}; rename the directory"
+        )
     # A short name might be taken in the user's package.
     wrapper = f"{GO_FOLDER}_wrapper" if in_code else "wrapper"
     imports = f'\t{wrapper} "{module}/{GO_FOLDER}"\n'
@@ -391,10 +393,13 @@ def module_of(code: Mapping[str, bytes], path: str = "go.mod") -> str:
     found = [words[1:] for words in _directives(code, path) if words[0] == "module"]
     if len(found) != 1 or len(found[0]) != 1 or not _PATH.fullmatch(found[0][0]):
         raise InvalidManifest(
-            f"{path} names no module of letters, digits and ._~/-; begin it with `module parser`"
+            f"{path} does not declare a valid module path (letters, digits and ._~/-); start it with "
+            "`module parser`"
         )
     if found[0][0] == GO_MODULE:
-        raise InvalidManifest(f"the module {GO_MODULE} is the wrapper's; give {path} another name")
+        raise InvalidManifest(
+            f"the module path {GO_MODULE} is reserved for the runtime wrapper; change it in {path}"
+        )
     return found[0][0]
 
 
@@ -456,13 +461,14 @@ def _compiler(code: Mapping[str, bytes], place: Place, tools: Toolchain) -> Tool
     present = language_versions.tag_version(tools.base_image)
     if tools.runtime and present and language_versions.order(present) < language_versions.order(wanted):
         raise InvalidManifest(
-            f"go.mod asks for Go {wanted}, and the event for {tools.runtime}; leave the event's version out"
+            f"go.mod requires Go {wanted}, but the event specifies {tools.runtime}; omit the version from "
+            "the event"
         )
     chosen = GO.version_of(wanted, present)
     if chosen is None:
         raise InvalidManifest(
-            f"go.mod asks for Go {wanted}; there are {', '.join(GO.versions)}: lower its `go` line, "
-            "or have the platform's image of Go replaced by a newer one"
+            f"go.mod requires Go {wanted}; available versions: {', '.join(GO.versions)}; lower its `go` "
+            "directive, or configure a newer Go image for the platform"
         )
     image = None if tools.runtime else with_version(tools.base_image, chosen)
     return replace(tools, base_image=image or tools.base_image)

@@ -227,12 +227,12 @@ def _go_application(code: Code, entry: str, named: str = "") -> str:
 PYTHON: Final = ("handler", "main", "parse", "lambda_handler", "handle")
 NODEJS: Final = ("handler", "main", "parse", "default", "lambdaHandler")
 """Functions that the wrappers take if the named one is not there, in their order."""
-_PLAIN: Final = "write `def handler(event):` or `def handler(event, context):`"
+_PLAIN: Final = "define `def handler(event):` or `def handler(event, context):`"
 _EXPORTED: Final = "export `function handler(event)` or `function handler(event, context)`"
 _WITH_CONTEXT: Final = (
-    "write `func Handler(ctx context.Context, event map[string]any) (map[string]any, error)`"
+    "define `func Handler(ctx context.Context, event map[string]any) (map[string]any, error)`"
 )
-_CALLED: Final = "it is called with the event, or event and context"
+_CALLED: Final = "a handler receives the event and, optionally, the context"
 
 _EXPORT: Final = re.compile(
     r"""(?:\bexports\.(\w+)\s*=\s*|\bexport\s+const\s+(\w+)\s*=\s*|\bexport\s+(?=(?:async\s+)?function\s+(\w+)))
@@ -260,7 +260,7 @@ def _python(text: str, name: str) -> str:
         return ""
     names = dict.fromkeys((name, *PYTHON))
     if not re.search(rf"\b(?:{'|'.join(names)})\b", text):
-        return f"has none of the functions {', '.join(names)}; {_PLAIN}"
+        return f"defines none of the functions {', '.join(names)}; {_PLAIN}"
     defined = re.search(rf"^(?:async[ \t]+)?def[ \t]+{name}[ \t]*\(", text, re.MULTILINE)
     is_changed = re.search(r"^@", text, re.MULTILINE) or len(re.findall(rf"\b{name}\b", text)) > 1
     found = None if is_changed or not defined else _arguments(text, defined.end())
@@ -271,7 +271,7 @@ def _python(text: str, name: str) -> str:
     needed = sum("=" not in each for each in positional)
     takes_any = any(re.match(r"\*\w", each) for each in found.names)
     if needed > 2 or not (positional or takes_any):
-        return f"has {name} with {needed} arguments; {_CALLED}: {_PLAIN}"
+        return f"defines {name} with {needed} parameters; {_CALLED}: {_PLAIN}"
     return ""
 
 
@@ -288,7 +288,7 @@ def _nodejs(text: str, name: str) -> str:
         return f"exports only {exported}; set spec.runtime.handler to `module.{exported}`, or {_EXPORTED}"
     known = [each for each in found.names if not re.match(r"this\b", each)]
     needed = next((number for number, each in enumerate(known) if "=" in each or "..." in each), len(known))
-    return f"has {exported} with {needed} arguments; {_CALLED}: {_EXPORTED}" if needed > 2 else ""
+    return f"defines {exported} with {needed} parameters; {_CALLED}: {_EXPORTED}" if needed > 2 else ""
 
 
 def _go(text: str, name: str) -> str:
@@ -297,7 +297,7 @@ def _go(text: str, name: str) -> str:
     found = _arguments(plain, defined.end()) if defined else None
     names = found.names if found else ()
     if len(names) > 2:
-        return f"has {name} with {len(names)} arguments; {_CALLED}: {_WITH_CONTEXT}"
+        return f"defines {name} with {len(names)} parameters; {_CALLED}: {_WITH_CONTEXT}"
     return ""
 
 

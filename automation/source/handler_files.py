@@ -41,7 +41,7 @@ def json_of(code: Mapping[str, bytes], name: str) -> Any:
     try:
         return json.loads(text_of(code, name))
     except (ValueError, RecursionError) as error:
-        raise InvalidManifest(f"{name} is not JSON: {str(error)[:200]}") from error
+        raise InvalidManifest(f"{name} is not valid JSON: {str(error)[:200]}") from error
 
 
 def text_of(code: Mapping[str, bytes], name: str) -> str:
@@ -61,7 +61,8 @@ def within(name: str, said: str, remedy: str = "") -> str:
     path = posixpath.normpath(posixpath.join(posixpath.dirname(name), said))
     if path.startswith(("../", "/")) or path == ".." or ":" in path:
         raise InvalidManifest(
-            f"{name} points to {said}, which is not among the files; put it into the folder{remedy}"
+            f"{name} refers to {said}, which is outside the uploaded files; move it into the function "
+            f"directory{remedy}"
         )
     return path
 

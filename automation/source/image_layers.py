@@ -189,7 +189,10 @@ def digest_of(data: bytes) -> str:
 
 def told(image: str, *, compiled: bool = False) -> str:
     """Return the line by which logs say that nothing was built, but for a program."""
-    return f"{'Only the code' if compiled else 'Nothing'} is built: the image is {image} with other code"
+    return (
+        f"Reusing image {image} with the new code; "
+        f"{('only the code is compiled' if compiled else 'no build is needed')}"
+    )
 
 
 class CodePlace(NamedTuple):
@@ -209,13 +212,15 @@ def place_of_code(manifest: Mapping[str, Any], config: Mapping[str, Any]) -> Cod
     ]
     layers, diff_ids = manifest.get("layers", ()), config["rootfs"]["diff_ids"]
     if not len(made) == len(layers) == len(diff_ids):
-        raise NotReplaceable("its history does not fit to its layers")
+        raise NotReplaceable("the image history does not match its layers")
     last = max((number for number, diff_id in enumerate(diff_ids) if diff_id != _NO_FILES), default=-1)
     program = _PROGRAM.fullmatch(made[last]) if last > 0 and made[last - 1] == "COPY code ./" else None
     if last < 0 or not (program or made[last] in PLACES):
-        raise NotReplaceable(f"its last files are of {made[last] if made else 'an unknown step'!r}")
+        raise NotReplaceable(
+            f"the last layer of the image comes from {(made[last] if made else 'an unknown step')!r}"
+        )
     if not layers[last]["mediaType"].endswith(_GZIPPED):
-        raise NotReplaceable(f"its code is in a layer of the type {layers[last]['mediaType']}")
+        raise NotReplaceable(f"the code layer has the unsupported media type {layers[last]['mediaType']}")
     if program:
         return CodePlace(last - 1, "app", f"app/{program[1]}")
     return CodePlace(last, PLACES[made[last]])

@@ -100,8 +100,8 @@ def of_runtime(image: str, version: str | None, language: str, runtime: str | No
     """Return the image that a runtime is built on. Raises InvalidEvent if this one has no such version."""
     if (chosen := with_version(image, version)) is None:
         raise InvalidEvent(
-            f"runtime {runtime} cannot be chosen: this platform builds {language} on {image}, "
-            "which no other version can take the place of; leave the version out"
+            f"cannot select runtime {runtime}: this platform builds {language} on the fixed image "
+            f"{image}; omit the version"
         )
     return chosen
 
@@ -118,7 +118,10 @@ def ending(today: datetime.date, notice: datetime.timedelta = NOTICE) -> Iterato
         for version, end in versions.items():
             if end <= (today + notice).isoformat():
                 role = ", the default," if version == default else ""
-                yield f"{name} {version}{role} ends on {end}: see automation/source/language_versions.py"
+                yield (
+                    f"{name} {version}{role} reaches end of life on {end}: see "
+                    "automation/source/language_versions.py"
+                )
 
 
 def missing(today: datetime.date) -> Iterator[str]:
@@ -129,7 +132,10 @@ def missing(today: datetime.date) -> Iterator[str]:
         year, month = divmod(int(end[:4]) * 12 + int(end[5:7]) - 1 - supported + pace, 12)
         if today >= datetime.date(year, month + 1, 1) + datetime.timedelta(days=61):
             since = f"{year}-{month + 1:02}"
-            yield f"{name} has had a release after {newest} since {since}: try the wrappers on it"
+            yield (
+                f"a {name} release newer than {newest} has been available since {since}: test the "
+                "runtime wrappers with it"
+            )
 
 
 def main() -> int:
@@ -193,5 +199,5 @@ def end(command: Sequence[str], folder: str = "") -> str:
 def checked(name: str, value: str, pattern: re.Pattern[str]) -> str:
     """Return the value if it matches the pattern. Raises ValueError."""
     if not pattern.fullmatch(value):
-        raise ValueError(f"{name} is {value[:100]!r}; allowed is what matches {pattern.pattern}")
+        raise ValueError(f"{name} {value[:100]!r} is invalid; it must match {pattern.pattern}")
     return value

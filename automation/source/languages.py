@@ -143,7 +143,7 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     looked for, and last a command that starts a server. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
-        raise UnknownLanguage(f"language {language!r} cannot be built; allowed: {', '.join(LANGUAGES)}")
+        raise UnknownLanguage(f"language {language!r} is not supported; allowed: {', '.join(LANGUAGES)}")
     code = paths if isinstance(paths, Code) else held(dict.fromkeys(paths, b""))
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
     if named == OWN_SERVER:
@@ -158,7 +158,7 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
         (only,) = found
         if named and handler_files.lacks(code, only.entry, function := named.rpartition(".")[2]):
             raise UnknownLanguage(
-                f"{named} is named as the handler, and {only.entry} has no {function}; add it there"
+                f"the handler is set to {named}, but {only.entry} does not define {function}; add it there"
             )
         name = named.rpartition(".")[2]
         is_web = name and handler_code.is_application(code, only.entry, name)
@@ -185,8 +185,8 @@ def _own_server(code: Code, candidates: list[Language]) -> Detected:
     web = handler_code.own_server(code, [each.name for each in candidates])
     if web is None:
         raise UnknownLanguage(
-            f"{OWN_SERVER} is named as the handler, and nothing starts a server in Python or JavaScript; "
-            "add a Procfile with a line `web: COMMAND`, or a script `start`"
+            f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "
+            "was found; add a Procfile with the line `web: COMMAND`, or a `start` script"
         )
     return Detected(language=LANGUAGES[web.language], entry=web.entry, named=OWN_SERVER, application=web.name)
 
@@ -363,9 +363,8 @@ def _misnamed(code: Code, candidates: list[Language], named: str) -> str:
     there = [path for path in sources if not handler_files.is_beside(path)]
     rest = f" and {len(there) - _SHOWN} more" if len(there) > _SHOWN else ""
     return (
-        f"{named} is named as the handler, and its file is not there; there is "
-        f"{', '.join(there[:_SHOWN]) or 'no source file'}{rest}; "
-        "set spec.runtime.handler to `module.function`"
+        f"the handler is set to {named}, but its file was not found; source files: "
+        f"{', '.join(there[:_SHOWN]) or 'none'}{rest}; set spec.runtime.handler to `module.function`"
     )
 
 
@@ -376,24 +375,24 @@ def _stem(path: str) -> str:
 def _ambiguous(found: list[Detected]) -> str:
     entries = ", ".join(each.entry for each in found)
     names = ", ".join(each.language.name for each in found)
-    return f"{entries} are of different languages; set `language` to one of {names}"
+    return f"{entries} are in different languages; set `language` to one of {names}"
 
 
 def _nothing(paths: Code, candidates: list[Language]) -> str:
     if not paths:
-        return "there are no files; put parser.py, parser.js or parser.go there"
+        return "no files found; add parser.py, parser.js or parser.go"
     main = handler_files.main(paths) if NODEJS in candidates else ""
     if main and not handler_files.script(paths, main):
         return (
-            f"package.json's main is {main}, which is not there; add a script `build` that writes it, "
-            f"upload it, or name the file with the handler {NODEJS.entries[0]}"
+            f"package.json sets main to {main}, which does not exist; add a `build` script that creates "
+            f"it, upload it, or name the handler file {NODEJS.entries[0]}"
         )
     usual = ", ".join(name for each in candidates for name in each.entries)
     for each in candidates:
         if each.manifest in paths:
             return (
-                f"{each.manifest} says {each.name}, but none of {', '.join(each.entries)} is there; "
-                f"name the file with the handler {each.entries[0]}"
+                f"{each.manifest} indicates {each.name}, but none of {', '.join(each.entries)} exists; "
+                f"name the handler file {each.entries[0]}"
             )
     first = " or ".join(each.entries[0] for each in candidates)
-    return f"none of {usual} is there; name the file with the handler {first}"
+    return f"no handler file found (looked for {usual}); name the handler file {first}"

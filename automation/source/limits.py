@@ -58,15 +58,15 @@ class Limits:
     def problems(self, sizes: Mapping[str, int]) -> list[str]:
         """Return the limits that a listing exceeds; an empty list if none."""
         found = [
-            f"{shown(path)} has {size} bytes; at most {self.file_bytes} are allowed"
+            f"{shown(path)} has {size} bytes; the limit is {self.file_bytes}"
             for path, size in sorted(sizes.items())
             if size > self.file_bytes
         ]
         if len(sizes) > self.files:
-            found.append(f"{len(sizes)} files; at most {self.files} are allowed")
+            found.append(f"{len(sizes)} files; the limit is {self.files}")
         total = sum(sizes.values())
         if total > self.total_bytes:
-            found.append(f"{total} bytes in all; at most {self.total_bytes} are allowed")
+            found.append(f"{total} bytes in total; the limit is {self.total_bytes}")
         return found
 
 
@@ -86,7 +86,7 @@ def problems(sizes: Mapping[str, int], limits: Limits) -> list[str]:
     return [
         *(problem for path in sorted(sizes) for problem in _path_problems(path)),
         *(
-            f"{shown(path)} is a file and a folder; keep one"
+            f"{shown(path)} is both a file and a directory; remove one of them"
             for path in sorted(folders_of(sizes) & sizes.keys())
         ),
         *limits.problems(sizes),
@@ -95,7 +95,7 @@ def problems(sizes: Mapping[str, int], limits: Limits) -> list[str]:
 
 def refusal(found: Sequence[str]) -> InvalidEvent:
     """Return the error for these problems of a parser's files."""
-    return InvalidEvent(f"the parser's files cannot be built: {found[0]}", details=tuple(found))
+    return InvalidEvent(f"cannot build the function: {found[0]}", details=tuple(found))
 
 
 def shown(path: str) -> str:
@@ -106,12 +106,12 @@ def shown(path: str) -> str:
 def _path_problems(path: str) -> list[str]:
     if _UNSAFE.search(path):
         return [
-            f"path {shown(path)!r} is not allowed: name the file by its place in the parser's folder, "
-            "in UTF-8 and without '..' or control characters"
+            f"path {shown(path)!r} is not allowed: use a UTF-8 path relative to the function's directory, "
+            "without '..' or control characters"
         ]
     limits = {"path": (path, _MAX_PATH_BYTES), "name": (max(path.split("/"), key=_size), _MAX_NAME_BYTES)}
     return [
-        f"{shown(path)} has a {kind} of {_size(text)} bytes; at most {most} are allowed: shorten it"
+        f"{shown(path)} has a {kind} of {_size(text)} bytes; the limit is {most}: shorten it"
         for kind, (text, most) in limits.items()
         if _size(text) > most
     ]

@@ -45,8 +45,8 @@ def folder_of(code: Code) -> str:
     said = code[FILE].decode("utf-8", "replace").strip()
     if said != posixpath.normpath(said) or not _FOLDER.fullmatch(said) or not inside(code, said):
         raise InvalidEvent(
-            f"the function's folder is {said[:100]!r} by {FILE}; that has to be a folder here whose path has "
-            "only letters, digits, / and @.+-_: rename it"
+            f"{FILE} sets the function's directory to {said[:100]!r}; it must be an uploaded directory "
+            "whose path contains only letters, digits, / and @.+-_: rename it"
         )
     return said
 
@@ -101,8 +101,9 @@ def _refuse_workspace(code: Code) -> None:
     names = workspace_packages(code)
     if names and "workspace" not in _uv(code):
         raise InvalidManifest(
-            f"pyproject.toml has {names[0]} from its workspace, whose top folder is not among the files; use "
-            "kn-lambda deploy in a Git repository, which sends what is needed of it"
+            f"pyproject.toml depends on the workspace package {names[0]}, but the workspace root was not "
+            "uploaded; run kn-lambda deploy in a Git repository, which uploads the required workspace "
+            "files"
         )
 
 
@@ -141,8 +142,9 @@ def _of_nodejs(code: Code, *, is_member: bool) -> Iterator[tuple[str, str]]:
     for name, said in wanted.items():
         if str(said).startswith("workspace:") and not is_top:
             raise InvalidManifest(
-                f"package.json has {name} from its workspace, whose top folder is not among the files; "
-                "deploy that, and name the handler by its path from there, such as apps/orders/index.handler"
+                f"package.json depends on the workspace package {name}, but the workspace root was not "
+                "uploaded; deploy the root and specify the handler relative to it, such as "
+                "apps/orders/index.handler"
             )
         path = _DEPENDENCY.fullmatch(str(said))
         if path and _is_imported(code, name):

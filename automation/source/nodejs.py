@@ -91,7 +91,7 @@ def files(
     )
     handler = named or f"{_stem(entry) if made or compiled else _module(code, entry)}.handler"
     if not HANDLER.fullmatch(handler):
-        raise InvalidManifest(f"{entry} holds the handler; give it a path without spaces")
+        raise InvalidManifest(f"the path of the handler file {entry} must not contain spaces; rename it")
     git = not _WITHOUT_GIT.search(tools.base_image)
     home = _home(code, whole, folder)
 
@@ -113,8 +113,8 @@ def files(
         needed = packages_of(development=True)
         if lacks_compiler(code, locked=bool(needed and needed.lock)):
             raise InvalidManifest(
-                f"package.json's script {name_of(code)} runs tsc, which none of its packages has; "
-                "run `npm install --save-dev typescript`"
+                f"the {name_of(code)} script in package.json runs tsc, but no dependency provides it; run "
+                "`npm install --save-dev typescript`"
             )
         before = _building(tools, entry, needed, folder, name_of(code))
     text = dockerfile(tools, handler, packages, before, folder)

@@ -117,7 +117,7 @@ def read(code: Mapping[str, bytes], *, git: bool, development: bool = False) -> 
     locks = [name for name in LOCKS if name in code]
     if "package.json" not in code:
         if locks:
-            raise InvalidManifest(f"{locks[0]} is there without its package.json; add that")
+            raise InvalidManifest(f"found {locks[0]} without a package.json; add package.json")
         return None
     package = _manifest(code, "package.json")
     members = list(_members(code, package))
@@ -164,7 +164,9 @@ def _manifest(code: Mapping[str, bytes], path: str) -> dict[str, Any]:
     package = json_of(code, path)
     objects = [package.get(key) or {} for key in (*GROUPS, "scripts")] if isinstance(package, dict) else [0]
     if not all(isinstance(each, dict) for each in objects):
-        raise InvalidManifest(f"{path} is no object with objects of dependencies; npm cannot read it")
+        raise InvalidManifest(
+            f"{path} is not a valid npm manifest: the file and its dependency sections must be objects"
+        )
     return dict(package)
 
 
@@ -182,8 +184,8 @@ def _tool(code: Mapping[str, bytes], package: Mapping[str, Any], locks: list[str
     tools = list(dict.fromkeys(LOCKS[name] for name in locks))
     if len(tools) > 1 and named not in tools:
         raise InvalidManifest(
-            f"{' and '.join(locks)} are of different tools, and may name different versions; keep one, "
-            "or name its tool as packageManager in package.json"
+            f"{' and '.join(locks)} belong to different package managers and may pin different versions; "
+            "keep only one, or set packageManager in package.json"
         )
     if tools and named not in tools:
         named, version = tools[0], ""
@@ -192,8 +194,8 @@ def _tool(code: Mapping[str, bytes], package: Mapping[str, Any], locks: list[str
     lock = next((name for name in locks if LOCKS[name] == named), "")
     if named not in {"npm", "yarn", "pnpm"}:
         raise InvalidManifest(
-            f"{lock or 'package.json'} asks for {named}, which builds do not have; "
-            "run `npm install` and send package-lock.json instead"
+            f"{lock or 'package.json'} requires {named}, which builds do not support; run `npm install` "
+            "and upload package-lock.json instead"
         )
     exact = re.match(r"\d+\.\d+\.\d+[\w.-]*", version)
     return named, exact[0] if exact else _version_of(named, _text(code, lock), code), lock
@@ -253,8 +255,8 @@ def _refuse_git(wanted: Mapping[str, Any], *, locked: bool) -> None:
         commit = locked or re.search(r"#[0-9a-f]{40}$", str(spec))
         if _GIT.fullmatch(str(spec)) and not (commit and _ARCHIVED.fullmatch(str(spec))):
             raise InvalidManifest(
-                f"package.json has {name} fetched by git, which the build's image does not have; name an "
-                "archive (`https://github.com/OWNER/NAME/archive/COMMIT.tar.gz`) or a published version"
+                f"package.json installs {name} from Git, but the build image has no git; use an archive "
+                "URL (`https://github.com/OWNER/NAME/archive/COMMIT.tar.gz`) or a published version"
             )
 
 
@@ -265,8 +267,9 @@ def refuse_secrets(code: Mapping[str, bytes]) -> None:
             _text(code, path)
         ):
             raise InvalidManifest(
-                f"{path} holds a token or password in clear text, which would be in the image; take it out "
-                "and revoke it; builds get credentials by the platform's setting buildPackagesSecret"
+                f"{path} contains a plaintext token or password, which would be copied into the image; "
+                "remove and revoke it; provide build credentials with the platform setting "
+                "buildPackagesSecret"
             )
 
 

@@ -96,8 +96,9 @@ def needs_of(code: Mapping[str, bytes], base_image: str) -> Needs:
     if _WITHOUT_GIT.search(base_image) and _names_repository(code, found.files[0]):
         file = next(name for name in found.files if name in code)
         raise InvalidManifest(
-            f"{file} names a package in a repository, and {base_image} has no git; name its archive, as "
-            "`package @ https://…/archive/main.tar.gz`, or let buildPythonImage be an image with git"
+            f"{file} installs a package from a repository, but {base_image} has no git; use an archive "
+            "URL, such as `package @ https://…/archive/main.tar.gz`, or set buildPythonImage to an image "
+            "that has git"
         )
     others = [name for name in _LOCAL if name in code and name not in found.files]
     if PROJECT not in found.files and b"dependencies" in code.get(PROJECT, b""):
@@ -128,7 +129,7 @@ def _project(code: Mapping[str, bytes]) -> Needs | None:
     document = toml_of(code, PROJECT)
     lock = next((name for name in _PROJECT_LOCKS if name in code), "")
     if lock and not document:
-        raise InvalidManifest(f"{lock} is there without its {PROJECT}; put that beside it")
+        raise InvalidManifest(f"found {lock} without a {PROJECT}; add it to the same directory")
     project, tools = _table(document, "project"), _table(document, "tool")
     requirements, dynamic = _texts(project, "dependencies"), _texts(project, "dynamic")
     if not requirements and not _poetrys(document) and "dependencies" not in dynamic:
@@ -163,7 +164,10 @@ def _refuse_conda(code: Mapping[str, bytes]) -> None:
     for name in ("environment.yml", "environment.yaml"):
         listed = re.findall(r"(?m)^ *- *([\w.-]+)", text_of(code, name).partition("dependencies:")[2])
         if set(listed) - {"python", "pip"}:
-            raise InvalidManifest(f"{name} is conda's, which is not there; write {REQUIREMENTS} beside it")
+            raise InvalidManifest(
+                f"{name} requires conda, which builds do not support; add {REQUIREMENTS} to the same "
+                "directory"
+            )
 
 
 def _is_package(document: Mapping[str, Any]) -> bool:
@@ -263,7 +267,7 @@ def toml_of(code: Mapping[str, bytes], name: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text_of(code, name))
     except tomllib.TOMLDecodeError as error:
-        raise InvalidManifest(f"{name} is not TOML: {str(error)[:200]}") from error
+        raise InvalidManifest(f"{name} is not valid TOML: {str(error)[:200]}") from error
 
 
 def _texts(table: Mapping[str, Any], name: str) -> list[str]:
@@ -308,7 +312,9 @@ def files(
     """
     handler = named or called(code, entry)
     if not HANDLER.fullmatch(handler):
-        raise InvalidManifest(f"{entry} is no module of letters, digits, - and _; give it a shorter path")
+        raise InvalidManifest(
+            f"{entry} is not a valid module path (letters, digits, - and _); rename it or shorten its path"
+        )
     needs = needs_of(code if place.project is None else place.project, tools.base_image)
     return handler, {"Dockerfile": dockerfile(tools, handler, needs, place).encode()}
 

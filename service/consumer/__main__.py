@@ -35,14 +35,14 @@ class Metrics(RequestMetrics):
     def __init__(self) -> None:
         super().__init__()
         receivers, ends = (SERVICE, FUNCTION), (DELIVERED, DEAD)
-        text = "Events from RabbitMQ that were delivered, dead-lettered or dropped, by receiver."
+        text = "Events from RabbitMQ that were delivered, dead-lettered or dropped, by subscriber."
         self.deliveries = self._counter(
             "knative_lambda_deliveries_total", text, receiver=receivers, outcome=ends
         )
         self.deliveries.labels(NOBODY, DROPPED)
-        text = "Deliveries that failed and were repeated."
+        text = "Deliveries that failed and were retried."
         self.retries = self._counter("knative_lambda_delivery_retries_total", text, receiver=receivers)
-        text = "Events delivered or dead-lettered, by duration including retries."
+        text = "Time to deliver or dead-letter an event, including retries."
         self.seconds = self._histogram("knative_lambda_delivery_seconds", text, DELIVERY_BUCKETS, receiver=())
 
     def count_delivery(self, receiver: str, outcome: str, seconds: float) -> None:
@@ -64,12 +64,14 @@ def create_app(settings: Settings) -> Starlette:
     metrics.watch(
         "knative_lambda_deliveries_under_way", "Events being delivered.", lambda: dispatcher.under_way
     )
-    text = "1: events are consumed from RabbitMQ; 0: it is not reachable."
+    text = "1 if events are being consumed from RabbitMQ, 0 if it is unreachable."
     metrics.watch("knative_lambda_consuming", text, lambda: dispatcher.consuming)
 
     async def check() -> dict[str, str]:
         return {
-            "rabbitmq": "ok" if dispatcher.consuming else "no events from RabbitMQ; the log has the reason"
+            "rabbitmq": "ok"
+            if dispatcher.consuming
+            else "not consuming events from RabbitMQ; see the log for the reason"
         }
 
     async def take(request: Request) -> Response:

@@ -67,7 +67,7 @@ class Metrics(RequestMetrics):
         self.letters = self._counter("dlq_messages_total", "Dead letters stored.", reason=REASONS)
         text = "Dead letters stored, by cause."
         self.causes = self._counter("dlq_messages_by_cause_total", text, cause=CAUSES)
-        text = "Dead letters stored, by the age of their event."
+        text = "Age of an event when it was stored as a dead letter."
         self.age = self._histogram("dlq_message_age_seconds", text, AGE_BUCKETS)
         self.depth = self._gauge("dlq_depth_gauge", "Dead letters in the queue; NaN if unknown.")
         text = "Dead letters that failed too many replays; NaN if unknown."
@@ -158,7 +158,7 @@ async def _readiness(letters: Letters) -> dict[str, str]:
         async with asyncio.timeout(READY_TIMEOUT_SECONDS):
             await letters.check()
     except TimeoutError:
-        return {"rabbitmq": f"no answer within {READY_TIMEOUT_SECONDS:g} seconds"}
+        return {"rabbitmq": f"no response within {READY_TIMEOUT_SECONDS:g} seconds"}
     except LettersUnavailable as error:
         return {"rabbitmq": f"{error.message}: {error.__cause__!r}"}
     return {"rabbitmq": "ok"}

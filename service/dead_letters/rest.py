@@ -42,7 +42,7 @@ from service.tokens import RIGHTS, Holder
 _LISTED: Final = 50
 _REPLAYED: Final = 10
 _EXAMPLE: Final = '{"count": 10}'
-_NO_LETTER: Final = "there is no such letter in this queue; GET /api/dlq/letters lists them"
+_NO_LETTER: Final = "dead letter not found in this queue; GET /api/dlq/letters lists all dead letters"
 
 _EVENTS: Final = "application/cloudevents"
 """How the content types of events begin, alone and in batches."""

@@ -66,7 +66,7 @@ def read_server(variables: Variables) -> Server:
     names = ("RABBITMQ_CA_FILE", "RABBITMQ_CERT_FILE", "RABBITMQ_KEY_FILE")
     authority, certificate, key = map(variables.path, names)
     if bool(certificate) != bool(key):
-        variables.problems.append(f"{names[1]} and {names[2]}: only one is set; set both, or neither")
+        variables.problems.append(f"{names[1]} and {names[2]}: only one is set; set both or neither")
     return Server(
         url=variables.required("RABBITMQ_URL", AMQP_URL),
         username_file=Path(variables.required("RABBITMQ_USERNAME_FILE", PATH)),

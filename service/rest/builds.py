@@ -40,7 +40,7 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 _DIGITS: Final = 12
 
 _DIGEST: Final = Syntax(
-    "64 hex digits, with or without `sha256:` before them", lambda text: hex_of(text) is not None
+    "64 hex digits, with an optional `sha256:` prefix", lambda text: hex_of(text) is not None
 )
 _SEARCH: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
 
@@ -77,12 +77,14 @@ def endpoints(service: Service) -> list[Endpoint]:
             )
             if reply["status"] != "skipped" or (await the_build(automation, request)).reason == "cancelled":
                 return JSONResponse(reply)
-        raise StateConflict(f"build {build.build_id} has already ended; there is nothing to cancel")
+        raise StateConflict(f"cannot cancel build {build.build_id}: it has already finished")
 
     async def retry(request: Request) -> Response:
         build = await the_build(automation, request)
         if not build.ended:
-            raise StateConflict(f"build {build.build_id} is {build.status}; cancel it, or wait for its end")
+            raise StateConflict(
+                f"build {build.build_id} is {build.status}; cancel it or wait until it finishes"
+            )
         latest = await automation.builds.latest(build.function)
         if latest is None or latest.job_name != build.job_name:
             raise StateConflict(f"{build.function} has a newer build; only the latest one can be retried")
@@ -103,9 +105,7 @@ def endpoints(service: Service) -> list[Endpoint]:
     async def revision(request: Request) -> Response:
         found = await automation.evidence.of_revision(function_of(request), revision_of(request))
         if found is None:
-            raise NotFound(
-                "the function has no such revision, or only an expired one; GET /provenance finds older ones"
-            )
+            raise NotFound("revision not found, or it has expired; GET /provenance finds older revisions")
         return JSONResponse(dict(found))
 
     async def search(request: Request) -> Response:
@@ -119,7 +119,7 @@ def endpoints(service: Service) -> list[Endpoint]:
         found = await automation.evidence.attestation(build)
         if found is None:
             raise NotFound(
-                f"build {build.build_id} has no attestation: its image does not exist, or has no digest"
+                f"build {build.build_id} has no attestation: its image does not exist or has no digest"
             )
         return Response(found, media_type=_media_type(found))
 
@@ -148,7 +148,7 @@ async def the_build(automation: Automation, request: Request, *, preview: bool =
     build_id = request.path_params["build_id"]
     found = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
     if found is None:
-        raise NotFound("there is no such build, or it has expired; GET /builds lists all")
+        raise NotFound("build not found, or it has expired; GET /builds lists all builds")
     return found
 
 
@@ -202,7 +202,7 @@ def _asked(asked: QueryParams) -> tuple[str, str]:
     unknown_first = sorted(pairs, key=lambda pair: pair[0] in _SEARCH)
     problems = [text for pair in unknown_first for text in problems_of(*pair, _SEARCH)]
     if len(pairs) != 1 and not problems:
-        problems.append("give exactly one of digest and event")
+        problems.append("specify exactly one of digest and event")
     if problems:
-        raise InvalidEvent(f"the query is wrong: {'; '.join(problems)}", details=tuple(problems))
+        raise InvalidEvent(f"invalid query: {'; '.join(problems)}", details=tuple(problems))
     return pairs[0]

@@ -43,13 +43,13 @@ def endpoints(service: Service) -> list[Endpoint]:
     async def exists(request: Request) -> Response:
         found = place(request)
         if not await automation.code.has(found):
-            raise NotFound("there is no such code; upload it with PUT")
+            raise NotFound("code archive not found; upload it with PUT")
         return Response(headers={"knative-lambda-bucket": found.bucket, "knative-lambda-key": found.key})
 
     async def upload(request: Request) -> Response:
         wanted = place(request)
         if arriving.locked():
-            raise Saturated(f"{MOVED} archives are being uploaded, which is the limit; send it again later")
+            raise Saturated(f"{MOVED} archives are being uploaded, which is the limit; retry later")
         async with arriving:
             with tempfile.TemporaryFile() as archive:
                 size = await _receive(request, archive, automation.code.limit_bytes, piece_seconds)
@@ -88,19 +88,23 @@ async def _receive(request: Request, archive: IO[bytes], most: int, piece_second
         try:
             archive.write(piece)
         except OSError as error:
-            raise DependencyUnavailable(f"the archive cannot be kept: {error.strerror}") from error
+            raise DependencyUnavailable(f"cannot store the archive: {error.strerror}") from error
 
     piece = await _piece(body, piece_seconds)
     if not archives.is_archive(piece):
-        raise InvalidEvent("the body is no tar, gzip tar or zip; pack the folder, such as by `tar czf`")
+        raise InvalidEvent(
+            "the body is not a tar, tar.gz or zip archive; create one, for example with `tar czf`"
+        )
     while piece:
         size += len(piece)
         if size > most:
-            raise PayloadTooLarge(f"the archive is longer than {most} bytes, which is the limit for code")
+            raise PayloadTooLarge(f"the archive exceeds the code size limit of {most} bytes")
         await asyncio.to_thread(keep, piece)
         piece = await _piece(body, piece_seconds)
     if digest.hexdigest() != request.path_params["sha256"]:
-        raise InvalidEvent(f"the SHA-256 of the body is {digest.hexdigest()}, not the one in the path")
+        raise InvalidEvent(
+            f"the SHA-256 of the body is {digest.hexdigest()}, which does not match the digest in the path"
+        )
     return size
 
 
@@ -113,7 +117,8 @@ async def _piece(body: AsyncIterator[bytes], seconds: float) -> bytes:
                 piece += chunk
     except TimeoutError:
         raise BodyTimeout(
-            f"{PIECE_BYTES} bytes did not arrive within {seconds:g} seconds; send it again, faster"
+            f"the upload is too slow: {PIECE_BYTES} bytes did not arrive within {seconds:g} seconds; "
+            "retry the request"
         ) from None
     return bytes(piece)
 

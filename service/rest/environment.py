@@ -27,7 +27,7 @@ PATIENCE_SECONDS: Final = 3.0
 STARTING_SECONDS: Final = 30.0
 """How long the program for dead letters may take, which starts together with the service."""
 _DEPTHS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
-_SILENT: Final = f"no answer within {PATIENCE_SECONDS:.0f} s"
+_SILENT: Final = f"no response within {PATIENCE_SECONDS:.0f} s"
 
 _T = TypeVar("_T")
 

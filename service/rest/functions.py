@@ -41,7 +41,7 @@ _LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
     "q": Syntax("1 to 127 characters", lambda text: 0 < len(text) < 128),
     "phase": Syntax(", ".join(PHASES), PHASES.__contains__),
     "limit": parameters.up_to(MAX_LIMIT),
-    "continue": Syntax("the `continue` of the page before", OBJECT_NAME.accepts),
+    "continue": Syntax("the `continue` token of the previous page", OBJECT_NAME.accepts),
 }
 _WAIT_PARAMETERS: Final = {"wait": parameters.up_to(LONGEST_WAIT, least=0)}
 
@@ -125,7 +125,7 @@ async def trial_of(automation: Automation, request: Request, found: Mapping[str,
     """Return the latest trial of a described function, with how each call fared. Raises NotFound."""
     function, trial = function_of(request), found["trial"]
     if trial is None:
-        raise NotFound(f"{function} has had no trial; deploy it with --try, or with `try: true` in spec")
+        raise NotFound(f"{function} has no replay test; deploy it with --try, or set `try: true` in spec")
     calls = await automation.tried_calls(function, trial["id"], with_data=request.state.holder.sees_data)
     return {**trial, "calls": calls}
 
@@ -169,7 +169,7 @@ async def described(function: FunctionId, describe: Describe) -> Mapping[str, An
     """Return a function's description. Raises NotFound."""
     found = await describe(function)
     if found is None:
-        raise NotFound(f"there is no function {function}; GET /functions lists all")
+        raise NotFound(f"there is no function {function}; GET /functions lists all functions")
     return found
 
 

@@ -52,7 +52,7 @@ _WAY_PARAMETERS: Final = {
 }
 _USUAL_SECONDS: Final = 3600
 _NO_PODS: Final = "scaled to zero"
-_UNREAD: Final = "some lines cannot be read now"
+_UNREAD: Final = "some log lines are temporarily unavailable"
 
 KEEP_ALIVE_SECONDS: Final = 15.0
 """As often as WHATWG HTML recommends, so that proxies keep a quiet connection."""
@@ -77,14 +77,14 @@ def endpoints(service: Service) -> list[Endpoint]:
         function = function_of(request)
         with contextlib.suppress(DependencyUnavailable):  # the lines of its pods may come all the same
             if await automation.describe(function) is None:
-                raise NotFound(f"there is no function {function}; GET /functions lists all")
+                raise NotFound(f"there is no function {function}; GET /functions lists all functions")
         return log_of(service, request, function)
 
     async def way(request: Request) -> Response:
         """Find an event's way in the logs of all functions that had to do with it."""
         given = parameters.checked(request.query_params, _WAY_PARAMETERS)
         if "correlation_id" not in given:
-            raise InvalidEvent("the query is wrong: correlation_id: missing")
+            raise InvalidEvent("invalid query: correlation_id: missing")
         now, seconds = time.time_ns(), int(given.get("since", _USUAL_SECONDS))
         access = DataAccess.of(automation, request)
         found = await access.correlated_lines(given["correlation_id"], now - seconds * SECOND, now)
@@ -263,7 +263,7 @@ def form_of(request: Request) -> str:
         return EVENTS
     if TEXT in ranges:
         return TEXT
-    raise NotAcceptable(f"a log is not available as {shown(accept)}; accept {EVENTS} or {TEXT}")
+    raise NotAcceptable(f"logs are not available as {shown(accept)}; accept {EVENTS} or {TEXT}")
 
 
 def last_of(request: Request, digits: int) -> tuple[int, bool]:
@@ -275,5 +275,5 @@ def last_of(request: Request, digits: int) -> tuple[int, bool]:
     if last in ("", END):
         return 0, last == END
     if not (last.isascii() and last.isdecimal() and len(last) <= digits):
-        raise InvalidEvent(f"last-event-id: {shown(last)} is not an id of this log; leave it out")
+        raise InvalidEvent(f"last-event-id: {shown(last)} is not an ID from this log; omit the header")
     return int(last), False

@@ -34,9 +34,9 @@ def checked(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str,
     pairs = parameters.multi_items()
     names = [name for name, _ in pairs]
     problems = [text for name, value in pairs for text in problems_of(name, value, allowed)]
-    problems += [f"{name}: given more than once" for name in allowed if names.count(name) > 1]
+    problems += [f"{name}: specified more than once" for name in allowed if names.count(name) > 1]
     if problems:
-        raise InvalidEvent(f"the query is wrong: {'; '.join(problems)}", details=tuple(problems))
+        raise InvalidEvent(f"invalid query: {'; '.join(problems)}", details=tuple(problems))
     return dict(pairs)
 
 
@@ -56,7 +56,7 @@ def problems_of(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[st
     """Return what is wrong with one parameter."""
     syntax = allowed.get(name)
     if syntax is None:
-        return [f"{shown(name)} is no parameter; allowed: {', '.join(allowed)}"]
+        return [f"unknown parameter {shown(name)}; allowed: {', '.join(allowed)}"]
     if syntax.accepts(value):
         return []
     return [f"{name}: {shown(value)} is not allowed; allowed: {syntax.allowed}"]
@@ -70,7 +70,7 @@ def function_of(request: Request) -> FunctionId:
     ids = (request.path_params["third_party_id"], request.path_params["parser_id"])
     for name in ids:
         if not NAME.accepts(name):
-            raise NotFound(f"{name[:_SHOWN]!r} is no function's name; allowed are {NAME.allowed}")
+            raise NotFound(f"{name[:_SHOWN]!r} is not a valid function name; allowed: {NAME.allowed}")
     return FunctionId(*ids)
 
 
@@ -78,5 +78,5 @@ def revision_of(request: Request) -> int:
     """Return the revision number of the path. Raises NotFound."""
     text = request.path_params["revision"]
     if not _REVISION.accepts(text):
-        raise NotFound("there is no such revision; revisions are numbered from 1")
+        raise NotFound("revision not found; revisions are numbered from 1")
     return int(text)

@@ -66,12 +66,12 @@ async def plan_id_of(automation: Automation, request: Request) -> str:
         return str(found[0]["plan_id"])
     if not PLAN_ID.accepts(said):
         raise NotFound(
-            "no plan with this id waits for approval, or several begin so; GET /plans lists all that do"
+            "no pending plan has this ID, or the ID prefix is ambiguous; GET /plans lists all pending plans"
         )
     if found:
         raise NotFound(
-            "an earlier release gave this id to plans of several functions; make each change again, "
-            "and it gets an id of its own"
+            "an earlier release assigned this ID to plans of several functions; resubmit each change to "
+            "get a unique ID"
         )
     return said
 
@@ -96,8 +96,8 @@ async def approve_plan(service: Service, request: Request) -> tuple[Event, Reply
             return event, reply  # it trips no gate by now
         await service.cloud_events.keep(reply, message)
         raise PlanOutdated(
-            f"{plan_id} would change something else by now, and waits as {reply.fields['plan_id']} instead: "
-            "look at that one, and approve it",
+            f"{plan_id} is outdated and was replaced by {reply.fields['plan_id']}: review and approve "
+            "that plan instead",
             details=(str(reply.fields["plan_id"]),),
         ) from None
 
@@ -110,8 +110,8 @@ async def resend_event(
     if message is None:
         raise NotFound(
             await service.automation.end_of_plan(plan_id)
-            or "there is no event for this plan; GET /plans lists the plans that wait for approval. To "
-            "approve an event of a batch, send it again with the attribute planid"
+            or "no event is stored for this plan; GET /plans lists all pending plans. To approve an "
+            "event from a batch, resend it with the planid attribute"
         )
     incoming = await long_messages.run(len(message), read_packed, message, extensions, context)
     # Whoever may read sees what a plan that waits would change.
@@ -126,12 +126,12 @@ async def reject_plan(automation: Automation, request: Request, reason: str) -> 
     if found is None:
         raise NotFound(
             await automation.end_of_plan(plan_id)
-            or "no plan with this id waits for approval; GET /plans lists all that do"
+            or "no pending plan has this ID; GET /plans lists all pending plans"
         )
     function, parked = found
     return {
         "status": ending.status,
-        "message": f"{parked.type} {parked.id} will not be carried out",
+        "message": f"{parked.type} {parked.id} was rejected and will not be applied",
         **vars(function),
         "plan_id": plan_id,
         "event_id": parked.id,
@@ -147,8 +147,8 @@ def query_of(asked: QueryParams) -> Query:
 
 def _reason(body: dict[str, Any]) -> str:
     """Return the reason of a rejection. Raises InvalidEvent."""
-    problems = [f"{shown(name)} is not known; allowed: reason" for name in body if name != "reason"]
+    problems = [f"unknown field {shown(name)}; allowed: reason" for name in body if name != "reason"]
     reason = Fields(body, problems).prose("reason", limit=MAX_REASON_CHARACTERS)
     if problems:
-        raise InvalidEvent(f"the body is wrong: {'; '.join(problems)}", details=tuple(problems))
+        raise InvalidEvent(f"invalid body: {'; '.join(problems)}", details=tuple(problems))
     return reason

@@ -48,7 +48,7 @@ _PATIENCE_SECONDS: Final = 3.0
 _LATE: Final = datetime.timedelta(minutes=1)
 """How long after the end of a run its last lines may come."""
 _PLACE: Final = Syntax(
-    "the `continue` of the page before",
+    "the `continue` token of the previous page",
     lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
 )
 _TRUE: Final = Syntax("true", lambda text: text == "true")
@@ -94,7 +94,7 @@ def endpoints(service: Service) -> list[Endpoint]:
     async def cancel(request: Request) -> Response:
         found = await the_run(automation, request)
         await stop(automation, found, request.state.holder.name)
-        return JSONResponse({"run_id": found.id, "status": "cancelled", "message": "it was cancelled"})
+        return JSONResponse({"run_id": found.id, "status": "cancelled", "message": "the run was cancelled"})
 
     async def answer(request: Request) -> Response:
         found = await the_run(automation, request)
@@ -166,7 +166,10 @@ async def the_run(automation: Automation, request: Request) -> Run:
         with_data = request.state.holder.sees_data
         found = await automation.runs.find(run_id) or await automation.find_call(run_id, with_data=with_data)
     if found is None:
-        raise NotFound("there is no such run, it has expired, or several begin so; GET /runs lists all")
+        raise NotFound(
+            "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
+            "/runs lists all runs"
+        )
     (visible,) = await DataAccess.of(automation, request).runs([found])
     return visible
 
@@ -232,7 +235,7 @@ async def stop(automation: Automation, run: Run, by: str) -> None:
         why = f"cancelled by {by}" if by else "cancelled"
         await _allowed(automation.durable_runs.stop(run.id, {"ErrorMessage": why}))
     elif not await automation.cancel_run(run, by):
-        raise StateConflict(f"this run is {run.state}: there is nothing to cancel")
+        raise StateConflict(f"cannot cancel this run: it is {run.state}")
 
 
 async def send_again(
@@ -246,17 +249,19 @@ async def send_again(
     automation = service.automation
     if run.kind == JOB:
         if run.state in (WAITING, RUNNING):
-            raise StateConflict(f"this run is {run.state}: wait for its end, or cancel it first")
+            raise StateConflict(f"this run is {run.state}: wait until it finishes, or cancel it first")
         await automation.repeat_run(run, request.state.holder.name)
-        return {"run_id": run.id, "status": "accepted", "message": "it runs again", "result": None}
+        return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
     if run.kind == DURABLE:
         return await _repeated(automation, request, run)
     if run.went_well:
-        raise StateConflict("this call went well: to make it once more, send its data as a new call")
+        raise StateConflict(
+            "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
+        )
     if run.next_try_at:
         raise StateConflict(
-            f"the platform still tries this event, next at {run.next_try_at:%H:%M:%S} UTC: "
-            "send it again if that fails, too"
+            f"the platform is still retrying this event (next attempt at {run.next_try_at:%H:%M:%S} UTC); "
+            "retry it manually if that attempt also fails"
         )
     message, context = await automation.runs.event(run.id), context or request.state.context
     # Quick functions fail again before the dead letter's replay is answered.
@@ -267,7 +272,7 @@ async def send_again(
     if message is None:
         await dead_letter_client.replay(service.letters, request, run)
         await automation.runs.add(again)
-        return {"run_id": run.id, "status": "accepted", "message": "its event was sent again", "result": None}
+        return {"run_id": run.id, "status": "accepted", "message": "the event was resent", "result": None}
     incoming = await long_messages.run(len(message), read, AS_STRUCTURED, message, context)
     await automation.runs.add(again)
     event, reply = await service.cloud_events.carry_out(incoming, context, again=True)
@@ -321,12 +326,12 @@ async def _answered(automation: Automation, request: Request, run: Run) -> dict[
     """Answer a callback that a run waits for, as the body says. Raises InvalidEvent and StateConflict."""
     said = await read_object(request, _EXAMPLE)
     if not said.keys() <= {"step", "result", "error"} or ("result" in said) is ("error" in said):
-        raise InvalidEvent(f"body: `result` or `error` is required, `step` is allowed; send {_EXAMPLE}")
+        raise InvalidEvent(f"body: `result` or `error` is required, and `step` is optional; send {_EXAMPLE}")
     step, error = said.get("step") or "", said.get("error")
     if not (isinstance(step, str) and isinstance(error or "", str)):
-        raise InvalidEvent("body: `step` and `error` are texts")
+        raise InvalidEvent("body: `step` and `error` must be strings")
     await answer_step(automation, run, step, said.get("result"), error, request.state.holder.name)
-    return {"run_id": run.id, "status": "answered", "message": "the run goes on"}
+    return {"run_id": run.id, "status": "answered", "message": "the run was resumed"}
 
 
 async def answer_step(
@@ -334,7 +339,7 @@ async def answer_step(
 ) -> None:
     """Answer a callback with a result, or with an error unless that is None. Raises StateConflict."""
     if run.kind != DURABLE:
-        raise StateConflict("this run waits for no answer: its function is not durable")
+        raise StateConflict("this run is not waiting for a callback: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
     told = None if error is None else {"ErrorMessage": error}
     await _allowed(automation.durable_runs.answer_step(run.id, step, payload, told, by))
@@ -344,7 +349,12 @@ async def _repeated(automation: Automation, request: Request, run: Run) -> dict[
     """Begin a run with the data of one that has ended, `from` a step on. Raises StateConflict."""
     step, by = request.query_params.get("from", ""), request.state.holder.name
     again = await _allowed(automation.durable_runs.repeat(run.id, step, by))
-    return {"run_id": again, "status": "accepted", "message": f"it runs again as {again}", "result": None}
+    return {
+        "run_id": again,
+        "status": "accepted",
+        "message": f"the run is being retried as {again}",
+        "result": None,
+    }
 
 
 async def _allowed(doing: Awaitable[_T]) -> _T:

@@ -68,14 +68,14 @@ def find() -> PulumiCommand:
         return PulumiCommand()
     except FileNotFoundError as error:
         raise CliMissing(
-            "engine 'automation-api' needs Pulumi's CLI, and there is no `pulumi` on the PATH. Install it, "
-            "for example by `python -c 'from pulumi.automation import PulumiCommand; "
-            "print(PulumiCommand.install().command)'` (which downloads the version of the SDK), and add its "
-            "folder to the PATH; or set the engine to embedded"
+            "engine 'automation-api' requires the Pulumi CLI, but `pulumi` was not found on the PATH. "
+            "Install it, for example with `python -c 'from pulumi.automation import PulumiCommand; "
+            "print(PulumiCommand.install().command)'` (which downloads the version that matches the "
+            "SDK), and add its directory to the PATH. Alternatively, set the engine to embedded"
         ) from error
     except (InvalidVersionError, OSError, subprocess.CalledProcessError) as error:
         raise CliMissing(
-            f"the `pulumi` on the PATH cannot be used: {error}. Install the version of the SDK "
+            f"cannot use the `pulumi` on the PATH: {error}. Install the version that matches the SDK "
             "(pulumi.automation.PulumiCommand.install), or set the engine to embedded"
         ) from error
 
@@ -259,7 +259,7 @@ def translated(error: CommandError, what: str, stack: str) -> EngineError:
     if locked or isinstance(error, pulumi_errors.ConcurrentUpdateError):
         return ConcurrentUpdateError(locked[0] if locked else text)
     if "incorrect passphrase" in text:
-        return IncorrectPassphrase(f"incorrect passphrase: it does not open the secrets of {stack}")
+        return IncorrectPassphrase(f"incorrect passphrase: cannot decrypt the secrets of {stack}")
     if _REFUSED.search(text):
         return CheckpointRefused(text)
     return EngineError(f"{what} of {stack} failed: {text}")
@@ -392,13 +392,13 @@ class Running:
 
         with self._changed:
             if self._closed:
-                raise EngineError("the engine is closed; make a new one")
+                raise EngineError("the engine is closed; create a new one")
             self._cancellations.add(ours)
         try:
             with theirs.heard_by(pass_on):
                 if ours.cancelled:
                     raise UpdateCanceled(
-                        "the operation was canceled before it began", terminated=ours.terminated
+                        "the operation was canceled before it started", terminated=ours.terminated
                     )
                 yield ours
         finally:

@@ -219,15 +219,15 @@ class AutomationApiEngine:
         return self._changed(call)
 
     def init(self, stack: StackRef) -> None:
-        self._command(stack, "stack", "init", "--no-select", what="the creation")
+        self._command(stack, "stack", "init", "--no-select", what="creation")
 
     def remove(self, stack: StackRef, force: bool = False) -> None:
         self._require(stack)
-        self._command(stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="the removal")
+        self._command(stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="removal")
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
         self._require(stack)
-        self._command(stack, "stack", "rename", new.full_name, what="the renaming")
+        self._command(stack, "stack", "rename", new.full_name, what="rename")
 
     def outputs(self, stack: StackRef) -> StackOutputs:
         return self._reader.outputs(stack)
@@ -247,12 +247,12 @@ class AutomationApiEngine:
     ) -> tuple[str, ...]:
         salt = checkpoint.parse_document(deployment).salt
         if self._storage.load(stack) is None:
-            self._command(stack, "stack", "init", "--no-select", what="the creation", salt=salt)
+            self._command(stack, "stack", "init", "--no-select", what="creation", salt=salt)
         with tempfile.NamedTemporaryFile("w", suffix=".json", dir=self._home.path) as file:
             json.dump(deployment, file)
             file.flush()
             arguments = "stack", "import", "--file", file.name, *(["--force"] if force else [])
-            done = self._command(stack, *arguments, what="the import", salt=salt)
+            done = self._command(stack, *arguments, what="import", salt=salt)
         return cli.warnings_in(done.stderr)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
@@ -323,7 +323,7 @@ class AutomationApiEngine:
             cli.check(self._storage, call.stack, call.expect)
         with self._home.folder(call.stack, call.config or {}, call.secret_config or {}) as folder:
             if url != self._url or self._storage.load(call.stack) is None:
-                self._run(call.stack, ("stack", "init", "--no-select"), "the creation", folder, url, stop)
+                self._run(call.stack, ("stack", "init", "--no-select"), "creation", folder, url, stop)
             return self._ordered(call, self._order(call, folder, url), stop)
 
     def _order(self, call: Call, folder: str, url: str) -> Order:
@@ -415,7 +415,7 @@ def _address(backend: Backend, given: str) -> str:
     try:
         Path(backend.url.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise BackendError(f"cannot make {backend.url}: {error.strerror}") from error
+        raise BackendError(f"cannot create {backend.url}: {error.strerror}") from error
     return backend.url
 
 

@@ -140,7 +140,7 @@ class AutomationApiStacks:
                 raise
             # The lock's holder was killed. Without this, the function would be blocked until an operator
             # unlocks it.
-            _LOG.warning("a lock that was left behind is broken", extra={"kl_stack": stack.name})
+            _LOG.warning("removing a stale stack lock", extra={"kl_stack": stack.name})
             return operation(stack, *args, **kwargs)
 
     def _ref(self, stack: str) -> StackRef:
@@ -153,7 +153,7 @@ def _translated(stack: str) -> Iterator[None]:
         try:
             yield
         except EngineStackMoved as error:
-            raise StackMoved(f"stack {stack} was changed by another process meanwhile") from error
+            raise StackMoved(f"stack {stack} was modified concurrently by another process") from error
         except UpdateFailed as error:
             said = f"the update of stack {stack} failed"
             reason = ": ".join((said, *error.diagnostics[:1]))

@@ -174,8 +174,8 @@ def pack(order: Order) -> bytes:
         _Pickler(buffer, recurse=True).dump(order)
     except Exception as error:  # dill raises what the objects' own methods raise
         raise EngineError(
-            f"the program cannot be sent to the worker process: {error}. Make it a function of plain values; "
-            "it must hold no locks, files, threads or clients"
+            f"cannot send the program to the worker process: {error}. The program must be a function of "
+            "plain values, without locks, files, threads or clients"
         ) from error
     return buffer.getvalue()
 
@@ -362,7 +362,7 @@ class _Process:
                     error, text = content
                     raise error(text)
                 elif kind == BROKEN:
-                    raise EngineError(f"the worker process cannot carry the operation out: {content[0]}")
+                    raise EngineError(f"the worker process cannot run the operation: {content[0]}")
                 else:
                     return
 
@@ -386,8 +386,9 @@ class _Process:
             status = self._process.wait()
             end_session(self._process.pid)
             raise CarrierLost(
-                f"the worker process ended with status {status} before the operation did; what the CLI did "
-                "is recorded in the state. Does the program end the process?"
+                f"the worker process exited with status {status} before the operation finished; the "
+                "changes that the CLI made are recorded in the state. Check whether the program exits "
+                "the process"
             ) from error
 
 
