@@ -8,14 +8,14 @@ servers:
   service:
     host: knative-lambda-builder.{namespace}.svc.cluster.local
     protocol: http
-    description: Processes events and replies with the result.
+    description: The control plane. It processes an event and responds with the result.
     variables:
       namespace:
         default: knative-lambda-dev
   broker:
     host: knative-lambda-broker-{environment}-broker-ingress.{namespace}.svc.cluster.local
     protocol: http
-    description: Stores events and delivers them to subscribers.
+    description: The Broker. It stores events and delivers them to subscribers.
     variables:
       environment:
         default: dev
@@ -126,6 +126,7 @@ channels:
 operations:
   take:
     action: receive
+    summary: Events that the platform accepts.
     channel:
       $ref: '#/channels/events'
     messages:
@@ -160,6 +161,7 @@ operations:
     - $ref: '#/channels/events/messages/io.knative.lambda.lifecycle.build.timeout'
   tell:
     action: send
+    summary: Events that the platform publishes.
     channel:
       $ref: '#/channels/events'
     messages:
@@ -466,6 +468,7 @@ components:
     io.knative.lambda.lifecycle.build.progressing:
       name: io.knative.lambda.lifecycle.build.progressing
       title: A build goes on
+      summary: Reserved. The platform neither accepts nor sends this type. See the build log instead.
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -583,6 +586,7 @@ components:
     io.knative.lambda.lifecycle.service.scaled:
       name: io.knative.lambda.lifecycle.service.scaled
       title: A function's Knative Service was scaled
+      summary: Reserved. The platform neither accepts nor sends this type. See Knative's metrics instead.
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -619,6 +623,7 @@ components:
     io.knative.lambda.notification.audit.access:
       name: io.knative.lambda.notification.audit.access
       title: Somebody has read or tried to
+      summary: Reserved. The platform neither accepts nor sends this type. See the control plane's log instead.
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:

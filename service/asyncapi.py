@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from automation import schemas
-from automation.events.types import TYPES, Direction, EventType
+from automation.events.types import RESERVED, TYPES, Direction, EventType
 from service import VERSION
 
 Reference = Callable[[str, str], str]
@@ -36,13 +36,13 @@ def document(reference: Reference = schemas.path) -> dict[str, Any]:
             "service": {
                 "host": "knative-lambda-builder.{namespace}.svc.cluster.local",
                 "protocol": "http",
-                "description": "Processes events and replies with the result.",
+                "description": "The control plane. It processes an event and responds with the result.",
                 "variables": {"namespace": {"default": "knative-lambda-dev"}},
             },
             "broker": {
                 "host": "knative-lambda-broker-{environment}-broker-ingress.{namespace}.svc.cluster.local",
                 "protocol": "http",
-                "description": "Stores events and delivers them to subscribers.",
+                "description": "The Broker. It stores events and delivers them to subscribers.",
                 "variables": {
                     "environment": {"default": "dev"},
                     "namespace": {"default": "knative-lambda-dev"},
@@ -55,7 +55,10 @@ def document(reference: Reference = schemas.path) -> dict[str, Any]:
                 "messages": {name: {"$ref": f"#/components/messages/{name}"} for name in messages},
             }
         },
-        "operations": {"take": _operation("receive", received), "tell": _operation("send", sent)},
+        "operations": {
+            "take": _operation("receive", "Events that the platform accepts.", received),
+            "tell": _operation("send", "Events that the platform publishes.", sent),
+        },
         "components": {"messages": messages, "messageTraits": {"cloudEvent": _cloud_event()}},
     }
 
@@ -70,9 +73,12 @@ def _key(kind: EventType, version: str) -> str:
 
 
 def _message(kind: EventType, version: str, reference: Reference) -> dict[str, Any]:
+    alternative = RESERVED.get(kind.name)
+    summary = f"Reserved. The platform neither accepts nor sends this type. See {alternative} instead."
     return {
         "name": kind.name,
         "title": schemas.document(kind.name, version)["title"],
+        **({"summary": summary} if alternative else {}),
         "traits": [{"$ref": "#/components/messageTraits/cloudEvent"}],
         "payload": {
             "schemaFormat": "application/schema+json;version=draft-2020-12",
@@ -81,9 +87,10 @@ def _message(kind: EventType, version: str, reference: Reference) -> dict[str, A
     }
 
 
-def _operation(action: str, messages: list[str]) -> dict[str, Any]:
+def _operation(action: str, summary: str, messages: list[str]) -> dict[str, Any]:
     return {
         "action": action,
+        "summary": summary,
         "channel": {"$ref": "#/channels/events"},
         "messages": [{"$ref": f"#/channels/events/messages/{name}"} for name in messages],
     }

@@ -1,118 +1,120 @@
 openapi: 3.1.0
-info: {title: Knative Lambda, version: 0.0.0, description: 'Receives events that manage functions, and serves functions, builds, plans and logs.'}
+info: {title: Knative Lambda, version: 0.0.0, description: 'API of the control plane. It accepts CloudEvents that deploy and invoke functions, and serves functions, builds, plans, runs and logs. The API calls a tenant `third_party_id` and a function name `parser_id`.'}
 paths:
   /:
     post:
       operationId: send
       summary: Send an event
       description: |
-        The `status` of a reply, by the kind of event. "Of the function" are `service_name`, `image_uri`, `revision`, `url`, and `content_hash` and
-        `build_id` if the platform built the image.
+        The `status` of the response depends on the kind of event, shown in parentheses below. The "function fields" are `service_name`, `image_uri`,
+        `revision` and `url`, plus `content_hash` and `build_id` if the platform built the image.
 
-        - `started`, `queued` (build): its Job runs, or waits; or one of the same code does. Fields: `job_name`, `build_id`, `service_name`,
-          `image_uri`, `content_hash`; `url` if an older version runs; `runtime`, if the event named a version.
-        - `skipped` (build): this code runs already. Fields: of the function.
-        - `superseded` (build): a newer build of the function came while this one waited. Fields: `superseded_by`: its event's id.
-        - `service_created` (build's result): rolled out; the function may not be ready yet. Fields: of the function.
-        - `build_failed`, `refused` (build's result): the build failed, or its image is not rolled out; a function that runs is left alone. Fields:
+        - `started`, `queued` (build): the build Job is running or queued. This may be an existing build of the same code. Fields: `job_name`,
+          `build_id`, `service_name`, `image_uri`, `content_hash`; `url` if an older revision is running; `runtime` if the event specified a version.
+        - `skipped` (build): this code is already deployed. Fields: the function fields.
+        - `superseded` (build): a newer build of the function arrived while this one was queued. Fields: `superseded_by`, the ID of the newer event.
+        - `service_created` (build result): the image was rolled out. The function may not be ready yet. Fields: the function fields.
+        - `build_failed`, `refused` (build result): the build failed, or its image was rejected. A running function is not changed. Fields:
           `job_name`, `build_id`, `reason`.
-        - `updated` (specification): no build was needed: the new configuration is rolled out, or will be with the build under way. Fields: of the
-          function, or `build_id`.
-        - `held` (specification, build's result): nothing is rolled out before its trial. Fields: `service_name`, `trial_id`.
-        - `promoted`, `rolled_back` (promotion, rollback): the newest revision has its share; the earlier one is rolled out. Fields: of the
-          function, `percent` or `restored`.
-        - `cancelled`, `deleted` (cancellation, deletion): the build is given up; the function is gone, or never was. Fields: `job_name`,
-          `build_id`; `service_name`.
-        - `accepted` (call): 202: the Broker has it. Fields: `service_name`, `invocation_id`.
-        - `accepted` (an event of others): 202: the Broker has it. Fields: `takers`.
-        - `acknowledged` (counted): nothing was changed.
-        - `skipped` (any): a repetition, or a later event decided. Fields: those of the first answer, or none.
-        - `planned`, `parked` (any): a dry run; a gate holds the event. Fields: of the plan.
+        - `updated` (spec): no build was needed. The new configuration is rolled out now, or with the build in progress. Fields: the function fields,
+          or `build_id`.
+        - `held` (spec, build result): the rollout waits for its replay test. Fields: `service_name`, `trial_id`.
+        - `promoted` (promotion): the latest revision receives the requested share of traffic. Fields: the function fields, `percent`.
+        - `rolled_back` (rollback): the earlier revision is rolled out. Fields: the function fields, `restored`.
+        - `cancelled` (cancellation): the build was aborted. Fields: `job_name`, `build_id`.
+        - `deleted` (deletion): the function was deleted or did not exist. Fields: `service_name`.
+        - `accepted` (invocation): status 202. The Broker has accepted the event. Fields: `service_name`, `invocation_id`.
+        - `accepted` (custom event): status 202. The Broker has accepted the event. Fields: `takers`, the list of subscribers.
+        - `acknowledged` (event that is only counted): nothing was changed.
+        - `skipped` (any): the event is a duplicate, or a newer event took precedence. Fields: those of the original response, or none.
+        - `planned` (any): the event is a dry run. Fields: the plan fields.
+        - `parked` (any): the event is pending approval at an approval gate. Fields: the plan fields.
       responses: &event_responses
         '200':
-          description: The result of the event, or the response of a function that was called synchronously.
+          description: The result of the event, or the function's response to a synchronous invocation.
           content: &event_answers
             application/json:
               schema: {anyOf: [{$ref: '#/components/schemas/Answer'}, {$ref: '#/components/schemas/FunctionAnswer'}, {$ref: '#/components/schemas/BatchAnswer'}]}
         '202':
-          description: The call of a function was accepted and runs later.
+          description: The asynchronous invocation was accepted.
           content: *event_answers
         '400':
-          description: The request is wrong; `details` names every problem.
+          description: The request is invalid. `details` lists every problem.
           content: &event_errors
             application/json:
               schema: {anyOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/FunctionAnswer'}, {$ref: '#/components/schemas/BatchAnswer'}]}
         '401':
-          description: No token or an unknown one, or an event without a valid signature.
+          description: The token is missing or invalid, or the event has no valid signature.
           content: *event_errors
         '403':
-          description: 'The token has no right to do this, or API_TOKENS_FILE is not set.'
+          description: The token lacks the required permission, or API_TOKENS_FILE is not set.
           content: *event_errors
         '404':
           description: Not found.
           content: *event_errors
         '408':
-          description: The body did not arrive in time.
+          description: The request body did not arrive in time.
           content: *event_errors
         '409':
-          description: The current state does not allow it. With Retry-After, another process is changing the function.
+          description: The request conflicts with the current state. If Retry-After is set, another process is updating the function.
           content: *event_errors
         '412':
           description: The event's changes differ from the approved plan.
           content: *event_errors
         '413':
-          description: The body is too long.
+          description: The request body is too large.
           content: *event_errors
         '415':
-          description: The body is packed by something else than gzip.
+          description: The content encoding is not supported. Only gzip is.
           content: *event_errors
         '422':
-          description: There is no code at the event's location, or the called function refused its input or failed permanently.
+          description: There is no code at the source location, or the invoked function rejected its input or failed permanently.
           content: *event_errors
         '429':
-          description: Too many requests; send it again after Retry-After.
+          description: Too many requests. Retry after the delay in Retry-After.
           content: *event_errors
         '500':
-          description: The service or the deployment failed.
+          description: The control plane or the deployment failed.
           content: *event_errors
         '503':
-          description: A dependency is not available; send the request again after Retry-After.
+          description: A dependency is unavailable. Retry after the delay in Retry-After.
           content: *event_errors
         '504':
-          description: The called function exceeded its time limit.
+          description: The invoked function timed out.
           content: *event_errors
       requestBody: &event_body
         required: true
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
           application/cloudevents-batch+json: {schema: {type: array, items: {$ref: '#/components/schemas/CloudEvent'}, maxItems: 100}}
-          application/json: {schema: {description: Data of an event whose attributes are Ce-* headers.}}
+          application/json: {schema: {description: 'The event data, in binary mode. The attributes are sent as Ce-* headers.'}}
   /events:
     post:
       operationId: sendEvents
       summary: Send an event
       description: |
-        A request has at most 256 headers of 64 KiB together, which arrive within 10 s. A body arrives within 30 s; those of more than 256 KiB are
-        read one after the other.
+        A request can have at most 256 headers with a total size of 64 KiB. The headers must arrive within 10 s, and the body within 30 s. Bodies
+        larger than 256 KiB are parsed one at a time.
 
-        The answer to a batch has `results`: the reply or error of each event with its `http_status`. Events of one function are carried out in
-        order; if one has to be sent again, so have those after it (409).
+        The response to a batch has `results`: the reply or error for each event, with its `http_status`. Events for the same function are processed
+        in order. If one of them must be retried, the later ones must be retried too (409).
 
-        The reply to a dry run (`dryrun`) is a plan. Null is what stays, or is not known. Its fields:
+        The response to a dry run (`dryrun`) is a plan. A null field is unchanged or unknown. A plan has these fields:
 
-        - `summary`: the plan in words: lines with `about`, `text`, and `attention` for what an approver should look at
-        - `code`: `files` that differ from the running revision (`compared_with`), with `added` and `removed` lines, and the `lines` themselves.
-          `unknown` says why there are none
-        - `revision_before`, `revision_after`, `rollout`: the newest revision, and how it gets its traffic
-        - `configuration`: variables, scale and schedules `before` and `after`
-        - `rights_gained`, `rights_lost`: of Roles, bindings and IAM roles, Secrets in variables, and connections
-        - `demand`: `cores`, `gib` and `monthly_usd` (at AWS Fargate's prices) that all pods of the function may be guaranteed, with as many Jobs as
-          may run at one time. GPUs are not counted
-        - `changes`, `steps`: number of objects, and each object with its `differences`. The image that is yet to be built stands under its tag
-        - `upgrade_only`: true if the function's code and settings are unchanged, and only the platform causes the steps
-        - `phase_before`, `phase_after`: the function's phase, now and right after the event
-        - `widens_access`: how the event lets more callers from the internet reach the function; null if it does not
-        - `gates`: those at which the event would wait
+        - `summary`: a readable summary. Each line has `about` (its topic), `text`, and `attention` if an approver should review it.
+        - `code`: the `files` that differ from the running revision (`compared_with`), with the numbers of `added` and `removed` lines and the `lines`
+          themselves. If the code cannot be compared, `unknown` gives the reason.
+        - `revision_before`, `revision_after`, `rollout`: the latest revision, and how traffic shifts to it.
+        - `configuration`: variables, scaling and schedules, `before` and `after`.
+        - `rights_gained`, `rights_lost`: permissions from Roles, bindings, IAM roles, Secrets in variables, and connections.
+        - `demand`: the maximum resource requests of all the function's pods, including the maximum number of concurrent Jobs, as `cores`, `gib` and
+          `monthly_usd` (at AWS Fargate prices). GPUs are not counted.
+        - `changes`, `steps`: the number of changed objects, and each object with its `differences`. An image that has not been built yet is shown by
+          its tag.
+        - `upgrade_only`: true if the function's code and settings are unchanged and only the platform causes the steps.
+        - `phase_before`, `phase_after`: the function's phase now and immediately after the event.
+        - `widens_access`: how the event lets more callers from the internet reach the function; null if it does not.
+        - `gates`: the approval gates that the event would match.
       responses: *event_responses
       requestBody: *event_body
   /cloud-events:
@@ -136,22 +138,22 @@ paths:
   /foreign-events:
     post:
       operationId: takeForeignEvent
-      summary: Start the functions that take an event, for the Broker's Trigger of all events
+      summary: Deliver a custom event to its subscribers (called by the Broker's catch-all Trigger)
       responses:
         <<: *event_responses
-        '202': {description: The Broker has what follows from the event.}
+        '202': {description: The Broker has accepted the resulting invocations.}
       requestBody: &any_event_body
         required: true
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
-          application/json: {schema: {description: Data of an event whose attributes are Ce-* headers.}}
+          application/json: {schema: {description: 'The event data, in binary mode. The attributes are sent as Ce-* headers.'}}
   /start-events:
     post:
       operationId: startRun
-      summary: Begin a durable function's run, for the Trigger of events that name the function
+      summary: Start a durable run (called by the Trigger for events that name the function)
       responses:
         <<: *event_responses
-        '202': {description: The run has begun.}
+        '202': {description: The run has started.}
       requestBody: *any_event_body
   /health:
     get:
@@ -167,42 +169,42 @@ paths:
   /ready:
     get:
       operationId: ready
-      summary: Readiness probe with the state of each dependency
+      summary: Readiness probe, with the status of each dependency
       responses: &ready_responses
         '200': &ready {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Ready'}}}}
         '503': *ready
   /readyz:
     get:
       operationId: readyz
-      summary: Readiness probe with the state of each dependency
+      summary: Readiness probe, with the status of each dependency
       responses: *ready_responses
   /metrics:
     get:
       operationId: metrics
-      summary: Metrics for Prometheus
+      summary: Prometheus metrics
       responses:
         '200': {description: Success., content: {text/plain: {schema: {type: string}}}}
   /openapi.json:
     get:
       operationId: openapi
-      summary: This document
+      summary: Get this OpenAPI document
       responses: &any_responses
         '200': &any_object {description: Success., content: {application/json: {schema: {type: object}}}}
   /asyncapi.json:
     get:
       operationId: asyncapi
-      summary: The AsyncAPI document of all events
+      summary: Get the AsyncAPI document for all event types
       responses: *any_responses
   /schemas:
     get:
       operationId: schemas
-      summary: All types of events
+      summary: List event types
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SchemaList'}}}}
   /schemas/{event_type}/{version}:
     get:
       operationId: schema
-      summary: The JSON Schema of an event's data
+      summary: Get the JSON Schema of an event type's data
       responses:
         '200': {description: Success., content: {application/schema+json: {schema: {type: object}}}}
         '404': &not_found {description: Not found., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
@@ -212,14 +214,14 @@ paths:
       responses:
         '200': *any_object
         '400': &bad_request
-          description: The request is wrong; `details` names every problem.
+          description: The request is invalid. `details` lists every problem.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
         '404': *not_found
-        '408': &late_body {description: The body did not arrive in time., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
-        '413': &long_body {description: The body is too long., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
-        '415': &packed_body {description: The body is packed by something else than gzip., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '408': &late_body {description: The request body did not arrive in time., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '413': &long_body {description: The request body is too large., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '415': &packed_body {description: The content encoding is not supported. Only gzip is., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '500': &failure
-          description: The service or the deployment failed.
+          description: The control plane or the deployment failed.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
       parameters: [{name: from, in: query, required: true, schema: {type: string}}]
       requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
@@ -229,27 +231,27 @@ paths:
   /whoami:
     get:
       operationId: whoami
-      summary: Name and rights of the token
+      summary: Get the name and permissions of the token
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Holder'}}}}
         '401': &unauthorized
-          description: No token or an unknown one, or an event without a valid signature.
+          description: The token is missing or invalid, or the event has no valid signature.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
         '403': &forbidden
-          description: 'The token has no right to do this, or API_TOKENS_FILE is not set.'
+          description: The token lacks the required permission, or API_TOKENS_FILE is not set.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
         '429': &too_many
-          description: Too many requests; send it again after Retry-After.
+          description: Too many requests. Retry after the delay in Retry-After.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
         '500': *failure
         '503': &unavailable
-          description: A dependency is not available; send the request again after Retry-After.
+          description: A dependency is unavailable. Retry after the delay in Retry-After.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
       security: [{token: []}]
   /api/dlq:
     get:
       operationId: deadLetters
-      summary: Number of dead letters
+      summary: Get the status of the dead-letter queue
       responses: &event_of_plan_responses
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetters'}}}}
         '400': *bad_request
@@ -258,7 +260,7 @@ paths:
         '404': *not_found
         '408': *late_body
         '409': &conflict
-          description: The current state does not allow it. With Retry-After, another process is changing the function.
+          description: The request conflicts with the current state. If Retry-After is set, another process is updating the function.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
         '413': *long_body
         '415': *packed_body
@@ -271,22 +273,22 @@ paths:
       operationId: listDeadLetters
       summary: List dead letters, oldest first
       description: |
-        Parameters of this list, and fields in the body of a replay or purge:
+        The following query parameters are also the body fields of a replay or purge request:
 
-        - `filter`: `key=value`, several with commas: `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id`, `letter`. `*` at the end
-          stands for any end.
-        - `maxAge`, `minAge`: how long ago it died: `90s`, `30m`, `24h`, `7d`.
-        - `count`: at most so many; without it 50 in a list, 10 in a replay and 1000 in a purge.
+        - `filter`: comma-separated `key=value` pairs. The keys are `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id` and `letter`.
+          A trailing `*` matches any suffix.
+        - `maxAge`, `minAge`: time since the event was dead-lettered, such as `90s`, `30m`, `24h` or `7d`.
+        - `count`: maximum number of dead letters. The default is 50 for a list, 10 for a replay and 1000 for a purge.
         - `place`: `waiting` (default) or `poison`.
 
-        `next` of the answer goes into the parameter `after`. `complete: false`: not all letters were looked at; ask again. `GET /api/dlq` tells how
-        many letters there are, why, and what holds replays back.
+        To get the next page, pass `next` from the response as the `after` parameter. `complete: false` means that not all dead letters were examined;
+        repeat the request. `GET /api/dlq` returns the number of dead letters, their causes, and what is blocking replays.
       responses: *event_of_plan_responses
       security: [{token: []}]
   /api/dlq/letters/{letter}:
     get:
       operationId: deadLetter
-      summary: Show a dead letter with its body
+      summary: Get a dead letter, including its body
       responses: *event_of_plan_responses
       security: [{token: []}]
     parameters: [{name: letter, in: path, required: true, schema: {type: string}}]
@@ -303,11 +305,13 @@ paths:
       operationId: replayDeadLetters
       summary: Replay dead letters
       description: |
-        The body chooses letters as the list does: `{"count": 10, "filter": "category=transient", "maxAge": "24h"}`. With `force` they are replayed
-        also while the queue has no consumer, or a backlog. An event that changes a function needs the right `deploy`.
+        The body selects dead letters with the same fields as the list: `{"count": 10, "filter": "category=transient", "maxAge": "24h"}`. With
+        `force`, they are replayed even if the target queue has a backlog or no consumer. Replaying an event that changes a function requires the
+        `deploy` permission.
 
-        `failures` are letters that stay: no queue takes their type, their body is no event, or the token may not send them. `stopped` says why the
-        rest waits. For a pass of the schedule, now: `POST /dlq/process` of the Service `knative-lambda-dlq-handler`, by `kubectl port-forward`.
+        `failures` lists the dead letters that stay in the queue: no queue is bound to their type, their body is not an event, or the token may not
+        send them. `stopped` gives the reason why the rest were not replayed. To run the scheduled replay now, use `kubectl port-forward` to send
+        `POST /dlq/process` to the Service `knative-lambda-dlq-handler`.
       responses: *event_of_plan_responses
       security: [{token: []}]
       requestBody: {content: {application/json: {schema: {type: object}}}}
@@ -316,14 +320,15 @@ paths:
       operationId: purgeDeadLetters
       summary: Purge dead letters
       description: |
-        The body chooses letters as the list does, and confirms: `{"filter": "category=permanent", "confirm": true}`.
+        The body selects dead letters with the same fields as the list, and must confirm the purge: `{"filter": "category=permanent", "confirm":
+        true}`.
       responses: *event_of_plan_responses
       security: [{token: []}]
       requestBody: {content: {application/json: {schema: {type: object}}}}
   /async-jobs/stats:
     get:
       operationId: queue
-      summary: State of the event queue
+      summary: Get the status of the event queue
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Queue'}}}}
         '401': *unauthorized
@@ -335,7 +340,7 @@ paths:
   /unknown-functions:
     get:
       operationId: unknownFunctions
-      summary: Functions that are in the cluster while the state does not know them, as of the last look
+      summary: List functions that were in the cluster but not in the state backend at the last check
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/UnknownFunctions'}}}}
         '401': *unauthorized
@@ -346,7 +351,7 @@ paths:
   /broker:
     get:
       operationId: broker
-      summary: Whether the Broker takes events, tried with one that nobody takes
+      summary: Check that the Broker accepts events, by sending a probe event that has no subscribers
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Broker'}}}}
         '401': *unauthorized
@@ -358,7 +363,7 @@ paths:
   /status:
     get:
       operationId: status
-      summary: What is wrong with the environment, a few seconds ago at most
+      summary: List the environment's problems (cached for a few seconds)
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/EnvironmentStatus'}}}}
         '401': *unauthorized
@@ -370,7 +375,7 @@ paths:
   /functions:
     get:
       operationId: functions
-      summary: List functions, page by page
+      summary: List functions (paginated)
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/FunctionList'}}}}
         '400': *bad_request
@@ -381,7 +386,7 @@ paths:
         '503': *unavailable
       security: [{token: []}]
       parameters:
-      - {name: q, in: query, schema: {type: string, minLength: 1, maxLength: 127, description: Part of `third party/parser`.}}
+      - {name: q, in: query, schema: {type: string, minLength: 1, maxLength: 127, description: A substring of `tenant/function`.}}
       - &third_party
         name: third_party_id
         in: query
@@ -392,7 +397,7 @@ paths:
   /plans:
     get:
       operationId: plans
-      summary: List plans that wait for approval, earliest expiry first, page by page
+      summary: List plans that are pending approval, earliest expiry first (paginated)
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/PlanList'}}}}
         '400': *bad_request
@@ -409,7 +414,7 @@ paths:
   /plans/{plan_id}/approve:
     post:
       operationId: approvePlan
-      summary: Approve a plan and carry it out
+      summary: Approve and apply a plan
       responses:
         '200': &answer {description: The result of the event., content: {application/json: {schema: {$ref: '#/components/schemas/Answer'}}}}
         '400': *bad_request
@@ -418,14 +423,14 @@ paths:
         '404': *not_found
         '409': *conflict
         '412':
-          description: The event's changes differ from the approved plan; it waits with the plan in `details` instead.
+          description: The event's changes differ from the approved plan. The event is now pending approval with the plan in `details`.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
-        '422': &no_code {description: There is no code at the event's location., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '422': &no_code {description: There is no code at the source location., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '429': *too_many
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
-    parameters: &plan [{name: plan_id, in: path, required: true, description: The plan's id or its beginning., schema: {type: string, pattern: '^(plan-)?[0-9a-f]{6,32}$'}}]
+    parameters: &plan [{name: plan_id, in: path, required: true, description: The plan ID or a unique prefix of it., schema: {type: string, pattern: '^(plan-)?[0-9a-f]{6,32}$'}}]
   /plans/{plan_id}/reject:
     post:
       operationId: rejectPlan
@@ -449,7 +454,7 @@ paths:
   /functions/{third_party_id}/{parser_id}:
     get:
       operationId: function
-      summary: Show a function with its history; with If-None-Match and `wait`, once it has changed
+      summary: Get a function and its history, or wait for a change with If-None-Match and `wait`
       responses:
         '200':
           description: Success.
@@ -462,16 +467,16 @@ paths:
         '429': *too_many
         '500': *failure
         '503': *unavailable
-        '304': {description: The function has not changed within `wait`., headers: {ETag: {schema: {type: string}}}}
+        '304': {description: The function did not change within `wait` seconds., headers: {ETag: {schema: {type: string}}}}
       security: [{token: []}]
       parameters:
-      - {name: wait, in: query, schema: {type: integer, minimum: 0, maximum: 30, default: 0, description: Seconds.}}
+      - {name: wait, in: query, schema: {type: integer, minimum: 0, maximum: 30, default: 0, description: 'Maximum time to wait for a change, in seconds.'}}
       - {name: If-None-Match, in: header, schema: {type: string}}
     post:
       operationId: callFunction
-      summary: Call a function from another one of its third party
+      summary: Invoke a function from another function of the same tenant
       responses:
-        '200': {description: The function's answer., content: {application/json: {}}}
+        '200': {description: The function's response., content: {application/json: {}}}
         '400': *bad_request
         '403': *forbidden
         '404': *not_found
@@ -479,8 +484,8 @@ paths:
         '429': *too_many
         '500': *failure
         '503': *unavailable
-        '504': {description: The function did not answer in time., content: {application/json: {}}}
-      requestBody: {content: {application/json: {}}, description: What the function gets as its event.}
+        '504': {description: The function timed out., content: {application/json: {}}}
+      requestBody: {content: {application/json: {}}, description: The payload that the function receives as its event.}
     parameters: &function
     - &third_party_in_path
       name: third_party_id
@@ -495,12 +500,13 @@ paths:
   /functions/{third_party_id}/{parser_id}/logs:
     get:
       operationId: functionLogs
-      summary: Read or follow a function's log
+      summary: Get or follow a function's logs
       responses:
         '200':
-          description: 'The log of all pods of the function. Server-sent events: each line has its time as id and JSON (time, pod, revision, text)
-            as data; `state` reports when the function is scaled to zero or runs again, `unread` which pods cannot be read just now;
-            `end` is last, unless the log is followed.'
+          description: >-
+            The logs of all the function's pods. As server-sent events, each log line has its timestamp as the ID and JSON (time, pod, revision, text)
+            as the data. A `state` event reports that the function scaled to zero or is running again. An `unread` event lists the pods whose logs are
+            temporarily unavailable. The last event is `end`, unless the log is followed.
           content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
@@ -515,8 +521,8 @@ paths:
         '503': *unavailable
       parameters:
       - {name: follow, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false'}}
-      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Last lines of each pod.}}
-      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, description: Age of the oldest line in seconds.}}
+      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Number of most recent lines to return for each pod.}}
+      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, description: 'Maximum age of a line, in seconds.'}}
       - {name: revision, in: query, schema: {type: integer, minimum: 1, maximum: 1000000000}}
       - {name: Last-Event-ID, in: header, schema: {type: string, pattern: '^([0-9]{1,19}|end)$'}}
       security: [{token: []}]
@@ -524,7 +530,7 @@ paths:
   /logs:
     get:
       operationId: eventWay
-      summary: Find the log lines of an event's way through functions
+      summary: Search the logs of all functions by correlation ID
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/EventWay'}}}}
         '400': *bad_request
@@ -535,7 +541,7 @@ paths:
         '503': *unavailable
       parameters:
       - {name: correlation_id, in: query, required: true, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
-      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, default: 3600, description: Age of the oldest line in seconds.}}
+      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, default: 3600, description: 'Maximum age of a line, in seconds.'}}
       security: [{token: []}]
   /functions/{third_party_id}/{parser_id}/drift:
     post:
@@ -555,7 +561,7 @@ paths:
   /functions/{third_party_id}/{parser_id}/restore:
     get:
       operationId: planRestoration
-      summary: Say what would bring a function back whose objects or image are gone
+      summary: Preview the restore of a function whose objects or image are missing
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Restoration'}}}}
         '401': *unauthorized
@@ -568,12 +574,12 @@ paths:
       security: [{token: []}]
     post:
       operationId: restoreFunction
-      summary: Bring a function back; one that runs is not changed
+      summary: Restore a function (a healthy function is not changed)
       parameters:
       - name: renew
         in: query
         schema: {type: string, enum: ['true', 'false'], default: 'false'}
-        description: Whether the environment's present settings are applied, also to a function that runs.
+        description: Whether to apply the environment's current settings, even to a healthy function.
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Restoration'}}}}
         '400': *bad_request
@@ -589,7 +595,7 @@ paths:
   /functions/{third_party_id}/{parser_id}/trial:
     get:
       operationId: trial
-      summary: Show the latest trial of a function, and how each past call fared in it
+      summary: Get a function's latest replay test, with the result for each recorded invocation
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Trial'}}}}
         '401': *unauthorized
@@ -603,7 +609,7 @@ paths:
   /functions/{third_party_id}/{parser_id}/waiting-runs:
     get:
       operationId: waitingRuns
-      summary: Count the durable runs of a function that have not ended, by revision
+      summary: Count a function's unfinished durable runs by revision
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/WaitingRuns'}}}}
         '401': *unauthorized
@@ -617,7 +623,7 @@ paths:
   /functions/{third_party_id}/{parser_id}/waiting-runs/check:
     post:
       operationId: checkWaitingRuns
-      summary: Replay durable runs on earlier revisions against the newest one, without effects
+      summary: Replay durable runs from earlier revisions against the latest revision, without side effects
       responses: &checked
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/CheckedRuns'}}}}
         '401': *unauthorized
@@ -632,7 +638,7 @@ paths:
   /functions/{third_party_id}/{parser_id}/waiting-runs/questions:
     get:
       operationId: replayQuestions
-      summary: Return what code that is not deployed has to be called with, to see what it makes of durable runs
+      summary: Get the replay inputs for checking durable runs against code that is not deployed
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/ReplayQuestions'}}}}
         '401': *unauthorized
@@ -646,7 +652,7 @@ paths:
   /functions/{third_party_id}/{parser_id}/waiting-runs/answers:
     post:
       operationId: judgeReplays
-      summary: Judge durable runs by what that code has answered to the questions
+      summary: Check durable runs using the replay results of code that is not deployed
       requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/ReplayAnswers'}}}, required: true}
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/CheckedRuns'}}}}
@@ -662,14 +668,14 @@ paths:
   /functions/{third_party_id}/{parser_id}/waiting-runs/move:
     post:
       operationId: moveWaitingRuns
-      summary: Let those that continue go on with the newest revision
+      summary: Move compatible durable runs to the latest revision
       responses: *checked
       security: [{token: []}]
     parameters: *function
   /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance:
     get:
       operationId: provenance
-      summary: Show the provenance of a revision
+      summary: Get the provenance of a revision
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Chain'}}}}
         '401': *unauthorized
@@ -688,7 +694,7 @@ paths:
       operationId: revisionCode
       summary: Download the code of a revision
       responses:
-        '200': {description: A gzip tar., content: {application/gzip: {}}}
+        '200': {description: A tar.gz archive., content: {application/gzip: {}}}
         '401': *unauthorized
         '403': *forbidden
         '404': *not_found
@@ -700,24 +706,24 @@ paths:
   /functions/{third_party_id}/{parser_id}/code/{sha256}:
     head:
       operationId: lookForCode
-      summary: Check whether code was uploaded
+      summary: Check whether a code archive exists
       responses:
         '200':
           description: The code exists.
           headers: {Knative-Lambda-Bucket: {schema: {type: string}}, Knative-Lambda-Key: {schema: {type: string}}}
-        '400': {description: The request is wrong; `details` names every problem.}
+        '400': {description: The request is invalid. `details` lists every problem.}
         '404': {description: Not found.}
-        '401': {description: 'No token or an unknown one, or an event without a valid signature.'}
-        '403': {description: 'The token has no right to do this, or API_TOKENS_FILE is not set.'}
-        '429': {description: Too many requests; send it again after Retry-After.}
-        '500': {description: The service or the deployment failed.}
-        '503': {description: A dependency is not available; send the request again after Retry-After.}
+        '401': {description: 'The token is missing or invalid, or the event has no valid signature.'}
+        '403': {description: 'The token lacks the required permission, or API_TOKENS_FILE is not set.'}
+        '429': {description: Too many requests. Retry after the delay in Retry-After.}
+        '500': {description: The control plane or the deployment failed.}
+        '503': {description: A dependency is unavailable. Retry after the delay in Retry-After.}
       security: [{token: []}]
     put:
       operationId: putCode
       summary: Upload code
       responses:
-        '200': {description: The code existed and was uploaded again., content: {application/json: {schema: {$ref: '#/components/schemas/Code'}}}}
+        '200': {description: The code already existed and was uploaded again., content: {application/json: {schema: {$ref: '#/components/schemas/Code'}}}}
         '201': {description: The code was uploaded., content: {application/json: {schema: {$ref: '#/components/schemas/Code'}}}}
         '400': *bad_request
         '401': *unauthorized
@@ -728,7 +734,7 @@ paths:
         '429': *too_many
         '500': *failure
         '503': *unavailable
-      requestBody: {required: true, content: {application/octet-stream: {schema: {description: 'A tar, gzip tar or zip of the folder.'}}}}
+      requestBody: {required: true, content: {application/octet-stream: {schema: {description: 'A tar, tar.gz or zip archive of the function''s directory.'}}}}
       security: [{token: []}]
     parameters:
     - *third_party_in_path
@@ -737,7 +743,7 @@ paths:
   /provenance:
     get:
       operationId: findProvenance
-      summary: Find revisions by the digest of their image or source, or by an event; exactly one parameter is required
+      summary: Find revisions by image digest, source digest or event (specify exactly one parameter)
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/ChainList'}}}}
         '400': *bad_request
@@ -753,7 +759,7 @@ paths:
   /builds:
     get:
       operationId: builds
-      summary: List builds, latest first
+      summary: List builds, newest first
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/BuildList'}}}}
         '400': *bad_request
@@ -774,7 +780,7 @@ paths:
   /runs:
     get:
       operationId: runs
-      summary: List failed calls, Jobs and runs of durable functions, latest first, page by page
+      summary: List failed invocations, Jobs and durable runs, newest first (paginated)
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/RunList'}}}}
         '400': *bad_request
@@ -792,13 +798,13 @@ paths:
       - *correlation_id
       - *limit
       - {name: continue, in: query, schema: {type: string, pattern: '^[0-9]{14}/[A-Za-z0-9._/~-]{1,250}$'}}
-      - {name: all, in: query, schema: {type: string, enum: ['true']}, description: 'With the calls that are kept: of the function, else of the 20 that were called last.'}
-      - {name: slowest, in: query, schema: {type: string, enum: ['true']}, description: 'The same by duration, on one page.'}
-      - {name: text, in: query, schema: {type: string, minLength: 1, maxLength: 200}, description: 'Of these, those with this text in their event, answer or error.'}
+      - {name: all, in: query, schema: {type: string, enum: ['true']}, description: 'Include the invocation history of the function, or, if no function is specified, of the 20 most recently invoked functions.'}
+      - {name: slowest, in: query, schema: {type: string, enum: ['true']}, description: 'Include the invocation history, sorted by duration, on a single page.'}
+      - {name: text, in: query, schema: {type: string, minLength: 1, maxLength: 200}, description: 'Return only recorded invocations whose event, response or error contains this string.'}
   /runs/{run_id}:
     get:
       operationId: run
-      summary: Show a run, with its stack and log lines, or its steps
+      summary: Get a run with its stack trace and log lines, or its steps
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}
         '401': *unauthorized
@@ -808,11 +814,11 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
-    parameters: &run [{name: run_id, in: path, required: true, schema: {type: string, pattern: '^[0-9a-f]{6,16}$', description: The id, or the beginning of it.}}]
+    parameters: &run [{name: run_id, in: path, required: true, schema: {type: string, pattern: '^[0-9a-f]{6,16}$', description: The run ID or a unique prefix of it.}}]
   /runs/{run_id}/retry:
     post:
       operationId: retryRun
-      summary: Run it again, with the revision that runs now
+      summary: Retry a run on the current revision
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Retry'}}}}
         '400': *bad_request
@@ -825,12 +831,12 @@ paths:
         '503': *unavailable
       security: [{token: []}]
       parameters:
-      - {name: from, in: query, schema: {type: string, maxLength: 256}, description: 'Step of a durable run, by its name or the beginning of its id: what was done before that is kept.'}
+      - {name: from, in: query, schema: {type: string, maxLength: 256}, description: 'The step of a durable run to retry from, by name or ID prefix. The results of earlier steps are kept.'}
     parameters: *run
   /runs/{run_id}/cancel:
     post:
       operationId: cancelRun
-      summary: Cancel a Job, or the run of a durable function
+      summary: Cancel a Job or a durable run
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/CancelledRun'}}}}
         '400': *bad_request
@@ -846,7 +852,7 @@ paths:
   /runs/{run_id}/answer:
     post:
       operationId: answerRun
-      summary: Answer what the run of a durable function waits for
+      summary: Complete a callback that a durable run is waiting for
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/AnsweredRun'}}}}
         '400': *bad_request
@@ -867,9 +873,9 @@ paths:
             schema:
               type: object
               properties:
-                step: {type: string, description: Its name or id; needed if the run waits for several answers.}
-                result: {description: 'The answer, which the function gets as a JSON text.'}
-                error: {type: string, description: Makes the wait fail.}
+                step: {type: string, description: The name or ID of the step. Required if the run is waiting for several callbacks.}
+                result: {description: The result of the callback. The function receives it as a JSON string.}
+                error: {type: string, description: Fails the callback with this error message.}
               oneOf: [{required: [result]}, {required: [error]}]
               additionalProperties: false
       security: [{token: []}]
@@ -877,10 +883,12 @@ paths:
   /runs/{run_id}/logs:
     get:
       operationId: runLogs
-      summary: Read or follow the log of a run
+      summary: Get or follow the logs of a run
       responses:
         '200':
-          description: As of a function's log, of this run's pods; else of its calls, each when it has ended.
+          description: >-
+            The logs of the run's pods, in the same format as a function's logs. For a run without its own pods, the logs of each invocation once it
+            has finished.
           content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
@@ -893,8 +901,8 @@ paths:
         '503': *unavailable
       parameters: &log_parameters
       - {name: follow, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false'}}
-      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Last lines.}}
-      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, description: Age of the oldest line in seconds.}}
+      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Number of most recent lines to return.}}
+      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, description: 'Maximum age of a line, in seconds.'}}
       - {name: revision, in: query, schema: {type: integer, minimum: 1, maximum: 1000000000}}
       - {name: Last-Event-ID, in: header, schema: {type: string, pattern: '^([0-9]{1,19}|end)$'}}
       security: [{token: []}]
@@ -902,9 +910,9 @@ paths:
   /builds/{build_id}:
     get:
       operationId: build
-      summary: Show a build
+      summary: Get a build
       description: |
-        Where senders used one `build_id` twice the latest build is meant.
+        If the same `build_id` was used more than once, the latest build is returned.
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/BuildWithLog'}}}}
         '401': *unauthorized
@@ -924,11 +932,12 @@ paths:
       operationId: sbom
       summary: Download the SBOM of a build's image
       description: |
-        `scan` of the build itself has the numbers by severity, how many are `fixable`, and the ten worst findings, or why the scan failed.
+        The build's own `scan` field has the counts by severity, the number of `fixable` findings and the ten most severe findings, or the reason why
+        the scan failed.
       responses:
         '200':
           description: The software bill of materials.
-          content: {application/vnd.cyclonedx+json: {schema: {type: object, description: 'CycloneDX, JSON.'}}}
+          content: {application/vnd.cyclonedx+json: {schema: {type: object, description: CycloneDX in JSON format.}}}
         '401': *unauthorized
         '403': *forbidden
         '404': *not_found
@@ -942,15 +951,17 @@ paths:
       operationId: attestation
       summary: Download the attestation of a build's image
       description: |
-        The `buildType` `https://build.notifi.network/kaniko-job/v1` means:
+        The `buildType` `https://build.notifi.network/kaniko-job/v1` has these fields:
 
-        - `externalParameters`: `event` (id, source), `third_party_id`, `parser_id`, `source`; `language` and `runtime` if the event named them
-        - `internalParameters`: `job`, `namespace`, `build_id`, `handler` (`Dockerfile` for the folder's own), `executor_image`
-        - `resolvedDependencies`: the context; `contextHash` is the SHA-256 of all its paths and contents. Base images and packages are not listed
-        - `builder.id`: `https://build.notifi.network/builder/{environment}/{namespace}`
+        - `externalParameters`: `event` (id, source), `third_party_id`, `parser_id` and `source`; also `language` and `runtime` if the event specified
+          them.
+        - `internalParameters`: `job`, `namespace`, `build_id`, `handler` (`Dockerfile` if the function has its own) and `executor_image`.
+        - `resolvedDependencies`: the build context. `contextHash` is the SHA-256 of all its paths and contents. Base images and packages are not
+          listed.
+        - `builder.id`: `https://build.notifi.network/builder/{environment}/{namespace}`.
 
-        Images with other code alone have the `buildType` `https://build.notifi.network/code-layer/v1`. It has no `executor_image`, no `job` where
-        the service pushed, and among `resolvedDependencies` the `image` whose other layers it has.
+        An image that reuses an earlier image with a new code layer has the `buildType` `https://build.notifi.network/code-layer/v1`. It has no
+        `executor_image`, and no `job` if the control plane pushed it. Its `resolvedDependencies` include the reused `image`.
       responses:
         '200':
           description: SLSA provenance, v1.
@@ -968,15 +979,17 @@ paths:
   /builds/{build_id}/logs:
     get:
       operationId: logs
-      summary: Read or follow a build's log
+      summary: Get or follow a build log
       description: |
-        Without `Accept: text/plain` the log comes as server-sent events. `end` has `status`, `reason` and `exit_code`; an event `error` means: come
-        back. Secrets that can be recognised are masked. Each replica serves 16 readers at a time, others get 429; who reads nothing for a minute is
-        disconnected.
+        The log is returned as server-sent events unless the request has `Accept: text/plain`. The `end` event has `status`, `reason` and `exit_code`.
+        After an `error` event, reconnect. Recognizable secrets are masked. Each replica serves 16 clients at a time and returns 429 to further
+        clients. A client that reads nothing for one minute is disconnected.
       responses:
         '200':
-          description: 'The log of a build. Server-sent events: each line has its number as id, comments keep the connection open, an event `waits` says `why` the
-            build has no node yet, and the last event `end` has the outcome. With Last-Event-ID the log continues after that line.'
+          description: >-
+            The build log. As server-sent events, each log line has its line number as the ID, and comments keep the connection open. A `waits` event
+            explains in `why` why the build pod is not scheduled yet. The last event, `end`, has the outcome. With Last-Event-ID, the log resumes
+            after that line.
           content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
@@ -1035,12 +1048,12 @@ components:
         correlation_id: {type: string}
         trace_id: {anyOf: [{type: string}, {type: 'null'}]}
         timestamp: {type: string, format: date-time}
-        retry_after: {anyOf: [{type: number}, {type: 'null'}], description: Seconds until a retry makes sense; null if it makes none.}
+        retry_after: {anyOf: [{type: number}, {type: 'null'}], description: Seconds to wait before retrying; null if a retry would not help.}
       required: [error, error_type, details, correlation_id, trace_id, timestamp, retry_after]
       additionalProperties: false
     CloudEvent:
       type: object
-      description: A CloudEvent 1.0; types and data are in docs/events.md.
+      description: A CloudEvent 1.0. See docs/events.md for the event types and their data.
       properties:
         specversion: {const: '1.0'}
         id: {type: string, minLength: 1}
@@ -1052,7 +1065,7 @@ components:
       required: [specversion, id, source, type]
     Answer:
       type: object
-      description: Reply to an event; further properties depend on the status.
+      description: The reply to an event. Additional properties depend on the status.
       properties:
         status: {type: string}
         message: {type: string}
@@ -1063,7 +1076,7 @@ components:
       required: [status, message, timestamp, event_id, correlation_id]
     FunctionAnswer:
       type: object
-      description: The data of a response event, see GET /schemas.
+      description: The data of a response event. See GET /schemas.
       properties: {functionName: {type: string}, invocationId: {type: string}, correlationId: {type: string}}
       required: [functionName, invocationId, correlationId]
     BatchAnswer: {type: object, properties: {results: {type: array, items: {type: object}}}, required: [results], additionalProperties: false}
@@ -1071,23 +1084,23 @@ components:
       type: object
       properties:
         build_id: {type: string}
-        job_name: &job_name {type: string, description: Name of the Kubernetes Job; unlike a build id it is unique.}
+        job_name: &job_name {type: string, description: 'Name of the Kubernetes Job. Unlike a build ID, it is unique.'}
         third_party_id: {type: string}
         parser_id: {type: string}
-        status: &status {type: string, enum: [pending, running, succeeded, failed], description: A cancelled build has the status failed; see its reason.}
-        image_uri: &image_uri {type: string, description: With the digest once the build has succeeded and the digest is known.}
+        status: &status {type: string, enum: [pending, running, succeeded, failed], description: A cancelled build has the status `failed`; see `reason`.}
+        image_uri: &image_uri {type: string, description: Includes the digest once the build has succeeded and the digest is known.}
         content_hash: {type: string}
         correlation_id: {type: string}
         requested_at: {type: string, format: date-time}
         ended_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        duration: {anyOf: [{type: number}, {type: 'null'}], description: Seconds.}
+        duration: {anyOf: [{type: number}, {type: 'null'}], description: 'Maximum time to wait for a change, in seconds.'}
         reason: &reason
           anyOf: [{type: string}, {type: 'null'}]
-          description: Class of the failure, such as oom or dockerfile; or cancelled, superseded, deleted, lost.
+          description: The failure class, such as `oom` or `dockerfile`, or one of `cancelled`, `superseded`, `deleted` and `lost`.
         message: {anyOf: [{type: string}, {type: 'null'}]}
         exit_code: {anyOf: [{type: integer}, {type: 'null'}]}
-        cache_hits: &cache_hits {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Commands whose layer came from the cache.}
-        reused_image: &reused_image {anyOf: [{type: string}, {type: 'null'}], description: 'Earlier image that this one is with other code, so that nothing was built.'}
+        cache_hits: &cache_hits {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Number of Dockerfile commands whose layer came from the cache.}
+        reused_image: &reused_image {anyOf: [{type: string}, {type: 'null'}], description: The earlier image that was reused with a new code layer instead of a full build.}
         image_bytes: &image_bytes {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Compressed size in the registry.}
       required:
       - build_id
@@ -1121,18 +1134,18 @@ components:
         correlation_id: {type: string}
         requested_at: {type: string, format: date-time}
         ended_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        duration: {anyOf: [{type: number}, {type: 'null'}], description: Seconds.}
+        duration: {anyOf: [{type: number}, {type: 'null'}], description: 'Maximum time to wait for a change, in seconds.'}
         reason: *reason
         message: {anyOf: [{type: string}, {type: 'null'}]}
         exit_code: {anyOf: [{type: integer}, {type: 'null'}]}
         cache_hits: *cache_hits
         reused_image: *reused_image
         image_bytes: *image_bytes
-        logs_preview: {anyOf: [{type: string}, {type: 'null'}], description: The end of the log.}
+        logs_preview: {anyOf: [{type: string}, {type: 'null'}], description: The last lines of the log.}
         pod_events:
           anyOf: [{type: array, items: {type: string}}, {type: 'null'}]
-          description: 'Kubernetes events of a failed build''s pod, latest last; null: unknown.'
-        scan: {anyOf: [{$ref: '#/components/schemas/Scan'}, {type: 'null'}], description: 'Findings of the image scan; null: unknown.'}
+          description: Kubernetes events of a failed build's pod, oldest first; null if unknown.
+        scan: {anyOf: [{$ref: '#/components/schemas/Scan'}, {type: 'null'}], description: Findings of the image scan; null if unknown.}
       required:
       - build_id
       - job_name
@@ -1158,11 +1171,11 @@ components:
     Scan:
       type: object
       properties:
-        status: {type: string, description: complete or failed.}
+        status: {type: string, description: Either `complete` or `failed`.}
         scanner: {type: string}
-        message: {type: string, description: Reason of the failure.}
-        counts: {type: object, additionalProperties: {type: integer, minimum: 0}, description: Findings by severity.}
-        fixable: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'Findings with a fix, by severity.'}
+        message: {type: string, description: The reason why the scan failed.}
+        counts: {type: object, additionalProperties: {type: integer, minimum: 0}, description: Number of findings by severity.}
+        fixable: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'Number of findings that have a fix, by severity.'}
         findings:
           type: array
           items:
@@ -1209,27 +1222,27 @@ components:
         phase: {type: string}
         desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         deleted_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        deleted_revision: {anyOf: [{type: integer}, {type: 'null'}], description: A rollback to it brings a deleted function back.}
+        deleted_revision: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a deleted function, the revision to roll back to in order to restore it.'}
         status: {$ref: '#/components/schemas/Status'}
         build: {anyOf: [{type: object}, {type: 'null'}]}
         revision: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}]}
         given_up: {$ref: '#/components/schemas/GivenUp'}
-        trial: {anyOf: [{$ref: '#/components/schemas/Trial'}, {type: 'null'}], description: 'The latest one, without `calls`.'}
+        trial: {anyOf: [{$ref: '#/components/schemas/Trial'}, {type: 'null'}], description: 'The latest replay test, without `calls`.'}
         revisions: {type: array, items: {type: object}}
         parked: {anyOf: [{$ref: '#/components/schemas/Parked'}, {type: 'null'}]}
         drift: {anyOf: [{type: object}, {type: 'null'}], description: Kubernetes objects that differ from the applied state.}
         healed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         exposure:
           anyOf: [{type: object}, {type: 'null'}]
-          description: Vulnerabilities of the image that runs, for which it would not be rolled out today.
+          description: Vulnerabilities in the deployed image that would block its rollout today.
         deceivable: &deceivable
           type: boolean
-          description: Whether direct calls can make up the history of its durable runs, until its next build.
+          description: Whether a direct request can forge the history of the function's durable runs. The next build fixes this.
         ended:
           anyOf: [{type: object, properties: {at: {type: string, format: date-time}, why: {type: string}}}, {type: 'null'}]
-          description: The last end of the function's process since the last change, for a day.
+          description: The most recent exit of the function's process since the last change. Retained for one day.
         url: {anyOf: [{type: string}, {type: 'null'}]}
-        public_url: {type: string, description: 'Its address on the internet, while that leads to it.'}
+        public_url: {type: string, description: 'The function''s public URL, as long as it routes to the function.'}
         address_problem:
           description: Why `public_url` does not serve requests yet. Null if it is ready; absent if it was not checked.
           anyOf:
@@ -1242,39 +1255,39 @@ components:
               overdue: {type: boolean, description: Whether waiting is unlikely to help.}
             required: [host, waits_for_certificate, message, since, overdue]
           - {type: 'null'}
-        outdated_wrapper: {type: boolean, description: Whether it is public and needs a new build to get the authentication fixes.}
+        outdated_wrapper: {type: boolean, description: Whether the function is public and must be rebuilt to get the authentication fixes.}
         events: {type: array, items: {type: object}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
     Trial:
       type: object
       properties:
-        id: {type: string, description: '`function.promote` with this `trial` rolls out what waits.'}
+        id: {type: string, description: 'To roll out the waiting change, send `function.promote` with this ID as `trial`.'}
         status: {type: string, enum: [running, waiting, rolled_out, dropped]}
-        beside: {type: integer, description: The revision that it is compared with.}
-        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that it became.}
+        beside: {type: integer, description: The revision that the new code is compared with.}
+        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that the tested change became.}
         build_id: {anyOf: [{type: string}, {type: 'null'}]}
         by: {anyOf: [{type: string}, {type: 'null'}]}
         began_at: {type: string, format: date-time}
-        waits: {type: string, description: 'What its pod waits for, such as a node.'}
-        verdict: {anyOf: [{type: object}, {type: 'null'}], description: '`text`, and the number of `calls` by kind.'}
+        waits: {type: string, description: 'What the test pod is waiting for, such as a node.'}
+        verdict: {anyOf: [{type: object}, {type: 'null'}], description: 'The result as `text`, and the number of invocations by outcome in `calls`.'}
         calls:
           type: array
           items:
             type: object
             properties:
-              id: {type: string, description: As in `/runs`.}
+              id: {type: string, description: 'The run ID, as in `/runs`.'}
               subject: {type: string}
-              data: {anyOf: [{type: string}, {type: 'null'}], description: 'The beginning of it; null without the right `data`.'}
+              data: {anyOf: [{type: string}, {type: 'null'}], description: The beginning of the event data; null without the `data` permission.}
               kind: {type: string, enum: [same, mended, differs, fails, unjudged]}
-              what: {type: string, description: 'The fields that differ, the error, or what it lacks.'}
-              example: {anyOf: [{type: string}, {type: 'null'}], description: 'A new value beside the old one; null without the right `data`.'}
+              what: {type: string, description: 'The fields that differ, the error, or the reason why the result is inconclusive.'}
+              example: {anyOf: [{type: string}, {type: 'null'}], description: An example of a new value and the old value; null without the `data` permission.}
       required: [id, status, beside, revision, began_at, verdict]
     Status:
       type: object
-      description: How a function is. It is no part of the ETag.
+      description: The health of a function. It is not included in the ETag.
       properties:
-        state: {type: string, description: 'Its phase; `failing` if it is ready while its calls fail, no events reach it, or its public address is down.'}
-        conditions: &conditions {type: array, items: {$ref: '#/components/schemas/Condition'}, description: 'The worst first; none: all is well.'}
+        state: {type: string, description: 'The function''s phase, or `failing` if it is ready but its invocations fail, it receives no events, or its public address is down.'}
+        conditions: &conditions {type: array, items: {$ref: '#/components/schemas/Condition'}, description: 'The conditions, most severe first. Empty if the function is healthy.'}
       required: [state, conditions]
       additionalProperties: false
     EnvironmentStatus:
@@ -1286,27 +1299,27 @@ components:
     Condition:
       type: object
       properties:
-        reason: {type: string, description: 'Its kind, for programs, such as `CallsFailed`; later versions add others.'}
-        level: {type: string, enum: [failed, asks, waits], description: '`asks`: somebody has to decide. `waits`: nobody has to do anything.'}
+        reason: {type: string, description: 'A machine-readable reason, such as `CallsFailed`. Later versions may add reasons.'}
+        level: {type: string, enum: [failed, asks, waits], description: '`failed` means that something is broken, `asks` that a person must decide, and `waits` that no action is needed.'}
         title: {type: string}
-        cause: {type: string, description: 'The error, the question, or what it waits for; may be empty.'}
-        headline: {type: string, description: The cause in one line.}
-        line: {type: string, description: Title and cause in one line.}
+        cause: {type: string, description: 'The error, the question, or what is being waited for. May be empty.'}
+        headline: {type: string, description: The cause on one line.}
+        line: {type: string, description: The title and cause on one line.}
         note: {type: string}
         since: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that it began with.}
-        by: {anyOf: [{type: string}, {type: 'null'}], description: Who made the change that it began with.}
-        place: {anyOf: [{type: object}, {type: 'null'}], description: '`revision`, `file` and `line` of the code that failed.'}
+        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that introduced the condition.}
+        by: {anyOf: [{type: string}, {type: 'null'}], description: Who made the change that introduced the condition.}
+        place: {anyOf: [{type: object}, {type: 'null'}], description: 'The `revision`, `file` and `line` of the code that failed.'}
         remedies:
           type: array
-          description: What to do next, the likely one first.
+          description: Suggested actions, most likely first.
           items:
             type: object
             properties:
               label: {type: string}
-              command: {type: string, description: Arguments of kn-lambda; may be empty.}
-              page: {type: string, description: Address below /console/; may be empty.}
-              event: {type: string, description: 'Type of the event that does it, after `io.knative.lambda.`; may be empty.'}
+              command: {type: string, description: Arguments for kn-lambda. May be empty.}
+              page: {type: string, description: A path under /console/. May be empty.}
+              event: {type: string, description: 'The event type that performs the action, without the prefix `io.knative.lambda.`. May be empty.'}
               data: {type: object}
             required: [label, command, page, event, data]
             additionalProperties: false
@@ -1321,19 +1334,19 @@ components:
           type: string
           enum: [none, wait, heal, build, impossible]
           description: >-
-            `none` it runs; `wait` it starts or is being built; `heal` its objects are put back; `build` its kept code
-            is built again; `impossible` it cannot come back by itself.
+            `none` if the function is running, `wait` if it is starting or being built, `heal` if its objects are recreated, `build` if its stored
+            code is rebuilt, and `impossible` if it cannot be restored automatically.
         why: {type: string}
-        revision: {anyOf: [{type: integer}, {type: 'null'}], description: Revision whose code is built again.}
-        build_seconds: {anyOf: [{type: number}, {type: 'null'}], description: Duration of the last such build.}
+        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision whose code is rebuilt.}
+        build_seconds: {anyOf: [{type: number}, {type: 'null'}], description: 'Duration of the last build of that code, in seconds.'}
         has_image:
           anyOf: [{type: boolean}, {type: 'null'}]
-          description: Whether the registry has the image; null if it cannot be asked, so that the start shows it.
-        objects: {type: array, items: {type: string}, description: Objects that are put back.}
+          description: Whether the registry has the image. Null if the registry cannot be queried; a missing image then shows when the function starts.
+        objects: {type: array, items: {type: string}, description: The objects that are recreated.}
         secrets:
           type: array
           items: {type: object, properties: {secret: {type: string}, key: {type: string}}, required: [secret, key]}
-          description: Secrets that it needs and that the platform did not make.
+          description: Secrets that the function needs and that the platform did not create.
       required: [third_party_id, parser_id, action, why, revision, build_seconds, has_image, objects, secrets]
     Chain:
       type: object
@@ -1348,7 +1361,7 @@ components:
             required: [id, source]
             additionalProperties: false
           - {type: 'null'}
-          description: Event that requested the image.
+          description: The event that requested the image.
         source:
           anyOf:
           - type: object
@@ -1356,7 +1369,7 @@ components:
             required: [digest, location]
             additionalProperties: false
           - {type: 'null'}
-          description: The code with its wrapper and Dockerfile; null for an image that was not built here.
+          description: The code with its runtime wrapper and Dockerfile; null for a prebuilt image.
         job:
           anyOf:
           - type: object
@@ -1375,11 +1388,11 @@ components:
             stack: {type: string}
             event_id: {anyOf: [{type: string}, {type: 'null'}]}
             at: {type: string, format: date-time}
-            restored: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Earlier revision that this one restores.}
+            restored: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: The earlier revision that this one restores.}
             knative_revision: {anyOf: [{type: string}, {type: 'null'}]}
           required: [stack, event_id, at, restored, knative_revision]
           additionalProperties: false
-          description: Update of the function's stack that rolled out the revision.
+          description: The update of the function's stack that rolled out the revision.
       required: [third_party_id, parser_id, revision, event, source, job, image, update]
       additionalProperties: false
       description: Provenance of a revision; unknown values are null.
@@ -1393,12 +1406,12 @@ components:
       - type: object
         properties:
           revision: {type: integer, minimum: 0}
-          restored: {type: integer, minimum: 0, description: Revision that runs again instead.}
+          restored: {type: integer, minimum: 0, description: The revision that the function was rolled back to.}
           failure: {type: string}
         required: [revision, restored, failure]
         additionalProperties: false
       - {type: 'null'}
-      description: Last deployment, if it failed; null if it did not, or another one came since.
+      description: The last deployment, if it failed and was aborted. Null if it did not fail or there is a newer deployment.
     FunctionList:
       type: object
       properties:
@@ -1414,7 +1427,7 @@ components:
               image_uri: {anyOf: [{type: string}, {type: 'null'}]}
               build_id: {anyOf: [{type: string}, {type: 'null'}]}
               build_status: {anyOf: [{type: string}, {type: 'null'}]}
-              why: {anyOf: [{type: string}, {type: 'null'}], description: 'Reason why the function does not work, or its last build or deployment failed.'}
+              why: {anyOf: [{type: string}, {type: 'null'}], description: 'Why the function is unhealthy, or why its last build or deployment failed.'}
               given_up: {$ref: '#/components/schemas/GivenUp'}
               deployed:
                 anyOf:
@@ -1426,7 +1439,7 @@ components:
                   required: [at, by, change]
                   additionalProperties: false
                 - {type: 'null'}
-                description: The newest revision.
+                description: The latest revision.
               parked:
                 anyOf:
                 - type: object
@@ -1434,20 +1447,20 @@ components:
                   required: [plan_id, type, by]
                   additionalProperties: false
                 - {type: 'null'}
-                description: The plan that waits for approval.
+                description: The plan that is pending approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
-              secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` of each secret that it references. Absent if there are none.'}
-              public_instances: {type: integer, minimum: 1, description: 'Of a public function, the most instances that callers can start.'}
+              secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` for each secret that the function references. Absent if there are none.'}
+              public_instances: {type: integer, minimum: 1, description: 'For a public function, the maximum number of replicas that callers can start.'}
               status: {$ref: '#/components/schemas/Status'}
-              failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last or never reached the handler.'}
-              last_failure: {anyOf: [{type: string}, {type: 'null'}], description: Id of the run that failed last.}
+              failed_calls: {type: integer, minimum: 0, description: 'Failed invocations in the last day, excluding those that eventually succeeded or never reached the handler.'}
+              last_failure: {anyOf: [{type: string}, {type: 'null'}], description: ID of the most recent failed run.}
             required: [third_party_id, parser_id, phase, revision, image_uri, build_id, build_status, why, given_up, deployed, parked, desired_at]
             additionalProperties: false
         count: {type: integer, minimum: 0}
         continue:
           anyOf: [*stack, {type: 'null'}]
-          description: 'Value of `continue` for the next page; null: this is the last page, however short.'
+          description: The `continue` token for the next page. Only null marks the last page; a short page does not.
       required: [functions, count, continue]
       additionalProperties: false
     Parked:
@@ -1458,15 +1471,15 @@ components:
         source: {type: string}
         type: {type: string}
         parked_by: &parked_by {anyOf: [{type: string}, {type: 'null'}], description: Name of the token that sent the event.}
-        gates: &gates {type: array, items: {type: string}, description: Names of the gate rules that require the approval.}
-        outdated: &outdated {type: boolean, description: Whether the function has changed since; then the event must be planned again.}
+        gates: &gates {type: array, items: {type: string}, description: Names of the approval gates that require the approval.}
+        outdated: &outdated {type: boolean, description: 'Whether the function has changed since the plan was made. If so, the event must be planned again.'}
         parked_at: {type: string, format: date-time}
-        expires_at: &expires_at {type: string, format: date-time, description: The plan expires then and counts as rejected.}
+        expires_at: &expires_at {type: string, format: date-time, description: When the plan expires. An expired plan counts as rejected.}
         changes: &changes {type: object, additionalProperties: {type: integer, minimum: 0}, description: Number of steps by operation.}
-        steps: &steps {type: array, items: {type: string}, description: 'The first 20, each as `op type name`.'}
+        steps: &steps {type: array, items: {type: string}, description: 'The first 20 steps, each as `op type name`.'}
         rights_gained: {type: array, items: {type: string}}
-        summary: &summary {type: array, items: {type: string}, description: 'The first 20 lines of the plan in words, each as `topic: text`.'}
-        approve: {type: string, description: Instructions to approve the plan.}
+        summary: &summary {type: array, items: {type: string}, description: 'The first 20 lines of the plan summary, each as `topic: text`.'}
+        approve: {type: string, description: Instructions for approving the plan.}
       required:
       - plan_id
       - event_id
@@ -1483,7 +1496,7 @@ components:
       - summary
       - approve
       additionalProperties: false
-      description: An event whose plan waits for approval.
+      description: An event whose plan is pending approval.
     EventWay:
       type: object
       properties:
@@ -1522,60 +1535,62 @@ components:
         state: {type: string, enum: [failed, sent-again, succeeded, waiting, running, cancelled]}
         title: {type: string}
         revision: {anyOf: [{type: integer}, {type: 'null'}]}
-        first_revision: {anyOf: [{type: integer}, {type: 'null'}], description: The earliest revision in which it failed.}
-        next_try_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the platform delivers the event again by itself.}
-        attempts: {type: integer, description: Failed calls with this event.}
-        more: {type: integer, description: Further calls that failed in the same seconds and have no record.}
+        first_revision: {anyOf: [{type: integer}, {type: 'null'}], description: The earliest revision on which the run failed.}
+        next_try_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the platform will retry the event automatically.}
+        attempts: {type: integer, description: Number of failed invocations for this event.}
+        more: {type: integer, description: Number of other invocations that failed within the same few seconds and were not recorded.}
         began_at: {type: string, format: date-time}
         ended_at: {type: string, format: date-time}
         duration_ms: {anyOf: [{type: number}, {type: 'null'}]}
         event: {type: object}
-        has_data: {type: boolean, description: Whether the event is kept with the run.}
-        data_preview: {anyOf: [{type: string}, {type: 'null'}], description: The beginning of the data of a kept call.}
-        data_withheld: {type: boolean, description: 'Whether its event, result or error text is left out, because it needs the `data` permission.'}
+        has_data: {type: boolean, description: Whether the event is stored with the run.}
+        data_preview: {anyOf: [{type: string}, {type: 'null'}], description: The beginning of the event data of a recorded invocation.}
+        data_withheld: {type: boolean, description: 'Whether the event, result or error text is omitted because it requires the `data` permission.'}
         error: {type: object}
         correlation_id: {anyOf: [{type: string}, {type: 'null'}]}
         trace_id: {anyOf: [{type: string}, {type: 'null'}]}
-        cost_usd: {anyOf: [{type: number}, {type: 'null'}], description: Price of a Job's resources for its time.}
-        waits_for: {type: array, items: {$ref: '#/components/schemas/Step'}, description: 'Steps that the run of a durable function waits for, the first 20.'}
+        cost_usd: {anyOf: [{type: number}, {type: 'null'}], description: The cost of a Job's resources for its duration.}
+        waits_for: {type: array, items: {$ref: '#/components/schemas/Step'}, description: The first 20 steps that a durable run is waiting for.}
       required: &run_required [id, third_party_id, parser_id, kind, state, title, revision, attempts, more, began_at, ended_at, event, has_data, error, waits_for]
     Run:
       type: object
       properties:
         <<: *run_properties
-        data: {description: 'The payload of the event, also of one that is a dead letter; null if it is not kept.'}
-        lines: {type: array, items: {type: object}, description: Log lines of the call.}
+        data: {description: 'The event payload, also if the event is in the dead-letter queue; null if it is not stored.'}
+        lines: {type: array, items: {type: object}, description: Log lines of the invocation.}
         history: {type: array, items: {type: object}}
-        result: {description: What the handler returned.}
-        obstacle: {anyOf: [{type: string}, {type: 'null'}], description: 'Why a Job has no pod on a node yet, such as `it waits for a node: 0/1 nodes are available: 1 Insufficient cpu`.'}
-        progress: {anyOf: [{type: object}, {type: 'null'}], description: 'How far a Job is: value, message and time of the latest line that its handler logged with `progress`.'}
+        result: {description: The handler's return value.}
+        obstacle: {anyOf: [{type: string}, {type: 'null'}], description: 'Why a Job''s pod is not scheduled yet, such as `waiting for a node: 0/1 nodes are available: 1 Insufficient cpu`.'}
+        progress: {anyOf: [{type: object}, {type: 'null'}], description: 'The progress of a Job, as the value, message and time of the last line that its handler logged with `progress`.'}
         steps:
           type: array
           items: {$ref: '#/components/schemas/Step'}
-          description: 'Of a durable run: what it did, each step followed by its parts. Of more than 500 those are left out that succeeded inside of others, then the oldest.'
-        ends_at: {type: string, format: date-time, description: When a durable run fails that has not ended.}
-        retention_days: {type: integer, description: How long a durable run's steps are kept after its end.}
+          description: >-
+            The steps of a durable run, each followed by its child steps. If there are more than 500, successful child steps are omitted first, then
+            the oldest steps.
+        ends_at: {type: string, format: date-time, description: When the durable run times out if it has not finished.}
+        retention_days: {type: integer, description: How many days the steps of a durable run are retained after it finishes.}
       required: *run_required
     Step:
       type: object
       properties:
         id: {type: string, description: 'Empty for `handler`.'}
-        parent: {anyOf: [{type: string}, {type: 'null'}], description: Id of the step that it is a part of.}
-        type: {type: string, description: "`step`, `wait`, `callback`, `condition`, `invoke`, `map`, `parallel`, `context`; `handler` if that failed, and is called again."}
+        parent: {anyOf: [{type: string}, {type: 'null'}], description: ID of the parent step.}
+        type: {type: string, description: 'One of `step`, `wait`, `callback`, `condition`, `invoke`, `map`, `parallel` and `context`, or `handler` if the handler failed and will be retried.'}
         name: {anyOf: [{type: string}, {type: 'null'}]}
         state: {type: string, enum: [running, waiting, succeeded, failed, cancelled]}
         began_at: {type: string, format: date-time}
         ended_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        until: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: 'When it goes on, or fails, by itself.'}
-        attempts: {type: integer, description: Attempts that have ended.}
-        question: {anyOf: [{type: string}, {type: 'null'}], description: "Text that the code returned which hands out a callback's id."}
-        by: {anyOf: [{type: string}, {type: 'null'}], description: Who has answered a callback.}
-        input: {description: What a called function got.}
-        result: {description: 'As JSON, or a text that is none.'}
-        is_cut: {type: boolean, description: Whether `result` is only the beginning of a long text.}
+        until: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the step resumes or times out automatically.}
+        attempts: {type: integer, description: Number of finished attempts.}
+        question: {anyOf: [{type: string}, {type: 'null'}], description: The string returned by the code that hands out the callback ID.}
+        by: {anyOf: [{type: string}, {type: 'null'}], description: Who completed the callback.}
+        input: {description: The input of an invoked function.}
+        result: {description: 'The result as JSON, or as a string if it is not valid JSON.'}
+        is_cut: {type: boolean, description: Whether `result` is truncated.}
         error:
           anyOf: [{type: object, properties: {code: {type: string}, message: {type: string}}}, {type: 'null'}]
-          description: Also that of the last failed attempt of a step that succeeded at last.
+          description: The error. For a step that eventually succeeded, the error of its last failed attempt.
       required: [id, parent, type, name, state, began_at, ended_at, until, attempts]
       additionalProperties: false
     AnsweredRun:
@@ -1602,7 +1617,7 @@ components:
             type: object
             properties:
               run: {type: string}
-              entries: {type: integer, minimum: 1, description: To be sent back.}
+              entries: {type: integer, minimum: 1, description: Send this value back unchanged with the replay results.}
               calls: {type: array, items: {type: object}, minItems: 3, maxItems: 3}
             required: [run, entries, calls]
             additionalProperties: false
@@ -1618,14 +1633,14 @@ components:
             properties:
               run: {type: string}
               entries: {type: integer, minimum: 1}
-              replays: {type: array, items: {type: object}, minItems: 3, maxItems: 3, description: What the function's wrapper returns.}
+              replays: {type: array, items: {type: object}, minItems: 3, maxItems: 3, description: The replay results that the function's runtime wrapper returned.}
             required: [run, entries, replays]
       required: [answers]
     CheckedRuns:
       type: object
       properties:
-        revision: {type: integer, minimum: 0, description: The newest one; 0 for code that is not deployed.}
-        count: {type: integer, minimum: 0, description: Runs on earlier revisions.}
+        revision: {type: integer, minimum: 0, description: The latest revision; 0 for code that is not deployed.}
+        count: {type: integer, minimum: 0, description: Number of runs on earlier revisions.}
         replayed: {type: integer, minimum: 0}
         moved: {type: integer, minimum: 0}
         verdicts:
@@ -1634,11 +1649,11 @@ components:
             type: object
             properties:
               verdict: {type: string, enum: [continues, breaks, fails later, skips, not checked]}
-              why: {type: string, description: 'Of those that continue, what comes next.'}
+              why: {type: string, description: 'The reason for the verdict. For a run that continues, its next step.'}
               count: {type: integer, minimum: 1}
               revisions: {type: array, items: {type: integer}}
               runs: {type: array, items: {type: string}, maxItems: 5}
-              mixed_up: {type: boolean, description: 'Steps without names follow each other: no replay notices if they change places.'}
+              mixed_up: {type: boolean, description: Whether the run has consecutive unnamed steps. A replay cannot detect that such steps were reordered.}
             required: [verdict, why, count, revisions, runs, mixed_up]
             additionalProperties: false
       required: [revision, count, replayed, moved, verdicts]
@@ -1657,7 +1672,7 @@ components:
         run_id: {type: string}
         status: {type: string, enum: [accepted, succeeded, failed]}
         message: {type: string}
-        result: {description: The function's response; null if nobody waits for it.}
+        result: {description: The function's response; null for an asynchronous invocation.}
       required: [run_id, status, message, result]
       additionalProperties: false
     PlanList:
@@ -1683,7 +1698,7 @@ components:
               steps: *steps
               rights_gained: {type: array, items: {type: string}}
               summary: *summary
-              approve: {type: string, description: Instructions to approve the plan.}
+              approve: {type: string, description: Instructions for approving the plan.}
             required:
             - third_party_id
             - parser_id
@@ -1705,7 +1720,7 @@ components:
         count: {type: integer, minimum: 0}
         continue:
           anyOf: [{type: string, pattern: '^[0-9]{8}T[0-9]{6}Z(/[A-Za-z0-9._-]{1,63}){3}$'}, {type: 'null'}]
-          description: 'Value of `continue` for the next page; null: this is the last page.'
+          description: The `continue` token for the next page; null on the last page.
       required: [plans, count, continue]
       additionalProperties: false
     Code:
@@ -1717,8 +1732,8 @@ components:
         size_bytes: {type: integer, minimum: 0}
       required: [sha256, bucket, key, size_bytes]
       additionalProperties: false
-      description: '`bucket` and `key` go into `spec.source.s3` of a specification.'
-    DeadLetters: {type: object, description: As docs/operations.md says.}
+      description: Use `bucket` and `key` in `spec.source.s3` of a function spec.
+    DeadLetters: {type: object, description: See docs/operations.md.}
     Holder:
       type: object
       properties:
@@ -1731,7 +1746,7 @@ components:
       additionalProperties: false
     Reason:
       type: object
-      properties: {reason: {type: string, description: 'Reason for the sender of the event, cut to 2,048 characters.'}}
+      properties: {reason: {type: string, description: 'The reason to show to the sender of the event. Truncated to 2,048 characters.'}}
       additionalProperties: false
     Rejection:
       type: object
@@ -1778,8 +1793,8 @@ components:
       type: object
       properties:
         takes_events: {type: boolean}
-        why: {anyOf: [{type: string}, {type: 'null'}], description: Why it takes none.}
-        unready_triggers: {type: array, items: {type: string}, description: What is wrong with each of the platform's own Triggers that is missing or not ready.}
+        why: {anyOf: [{type: string}, {type: 'null'}], description: Why the Broker does not accept events.}
+        unready_triggers: {type: array, items: {type: string}, description: The problem with each of the platform's own Triggers that is missing or not ready.}
       required: [takes_events, why]
       additionalProperties: false
     Ready:
@@ -1787,7 +1802,7 @@ components:
       properties:
         status: {type: string}
         ready: {type: boolean}
-        dependencies: {type: object, additionalProperties: {type: string}, description: '`ok`, or the problem.'}
+        dependencies: {type: object, additionalProperties: {type: string}, description: '`ok` or the problem, for each dependency.'}
         version: {type: string}
       required: [status, ready, dependencies, version]
       additionalProperties: false
