@@ -59,7 +59,7 @@ def _run(settings: Settings, reader: PodReader, stop: Stop) -> int:
         _log.error("stopped while the build was running; its result is unknown")
         return 1
     if isinstance(ending.result, CalledOff):
-        _log.info("nothing to tell", extra={"why": ending.result.why})
+        _log.info("nothing to report", extra={"why": ending.result.why})
         return 0
     pod_uid = ending.pod_uid or f"{settings.pod_namespace}/{settings.pod_name}"
     image = scan.by_digest(settings.pushed_image, ending.result.image_digest)

@@ -36,7 +36,7 @@ def main(environ: Mapping[str, str]) -> int:
     try:
         status, headers, body = call(environ)
     except (OSError, http.client.HTTPException) as error:
-        _log.error("the function gave no answer", extra={"error": f"{type(error).__name__}: {error}"})
+        _log.error("the function did not respond", extra={"error": f"{type(error).__name__}: {error}"})
         return 2
     text = body[:MAX_BODY_BYTES].decode("utf-8", "replace")
     _log.info(ANSWERED, extra={"status": status, "body": text, "cut": len(body) > MAX_BODY_BYTES})

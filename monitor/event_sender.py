@@ -54,13 +54,13 @@ def deliver(url: str, message: Message, stop: Stop) -> bool:
         tries += 1
         if answer.taken:
             _log.info(
-                "the broker accepted the event", extra={"event_id": message.headers["ce-id"], "tries": tries}
+                "the Broker accepted the event", extra={"event_id": message.headers["ce-id"], "tries": tries}
             )
             return True
         pause = delay_seconds(tries, answer, random.random())  # noqa: S311  jitter needs no secrecy
         _log.log(
             logging.ERROR if answer.refused or last else logging.WARNING,
-            "the broker did not accept the event",
+            "the Broker did not accept the event",
             extra={
                 "status": answer.status,
                 "error": answer.detail,

@@ -182,7 +182,7 @@ def classify(log: str, exit: Exit) -> Diagnosis:
     # No rule matches: use the last line of output, or the command if there is none.
     words = [*lines[:start][-1:], *said]
     reason = Reason.DEPENDENCY_INSTALL if any(map(_INSTALLS.search, words)) else Reason.ERROR
-    last = words[-1] if words else exit.reason.strip() or "it said nothing"
+    last = words[-1] if words else exit.reason.strip() or "no output"
     return Diagnosis(reason, _sentence(exit, _BUILDERS_LOG.sub("", last)))
 
 

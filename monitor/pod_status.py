@@ -110,20 +110,24 @@ def verdict(
         and (due := _time(pod.get("metadata", {}).get("deletionTimestamp")))
         and now - due > SILENCE
     ):
-        said = f"the build's node has not answered since {due.isoformat()}"
+        said = f"the build's node has been unresponsive since {due.isoformat()}"
         return _verdict(pod, now, rules, Diagnosis(Reason.EVICTED, said), None)
     if moved := _condition(pod, "DisruptionTarget", "True"):
-        return CalledOff(f"the build is begun again in another pod: {moved}")
+        return CalledOff(f"the build is restarting in another pod: {moved}")
     if disruption := _disruption(pod):
         return _verdict(
-            pod, now, rules, Diagnosis(Reason.EVICTED, f"the cluster ended the build: {disruption}"), exit
+            pod,
+            now,
+            rules,
+            Diagnosis(Reason.EVICTED, f"the cluster terminated the build: {disruption}"),
+            exit,
         )
     deleted = bool(pod.get("metadata", {}).get("deletionTimestamp"))
     if _out_of_time(pod, now, rules, exit, stopping or deleted):
-        message = f"the build did not end within {rules.deadline.total_seconds():g} s"
+        message = f"the build did not finish within {rules.deadline.total_seconds():g} s"
         return _verdict(pod, now, rules, Diagnosis(Reason.DEADLINE, message), exit)
     if deleted:
-        return CalledOff("the build was deleted before its time")
+        return CalledOff("the build was deleted before it finished")
     if exit is not None:
         return _verdict(pod, now, rules, classify(log, exit), exit)
     diagnosis = _not_prepared(pod) or _not_started(pod, now, rules, wait)
@@ -133,8 +137,8 @@ def verdict(
 def gone(created: datetime.datetime | None, now: datetime.datetime, rules: Rules) -> Verdict | CalledOff:
     """Return the result for a pod that no longer exists, by its creation time."""
     if created is None or now - created < rules.deadline - DEADLINE_SLACK:
-        return CalledOff("the pod is gone")
-    message = f"the build did not end within {rules.deadline.total_seconds():g} s"
+        return CalledOff("the pod no longer exists")
+    message = f"the build did not finish within {rules.deadline.total_seconds():g} s"
     diagnosis = Diagnosis(Reason.DEADLINE, message)
     return Verdict(
         diagnosis=diagnosis, image_digest=None, exit_code=None, started_at=created, completed_at=now
@@ -172,7 +176,7 @@ def _not_started(pod: Pod, now: datetime.datetime, rules: Rules, wait: Waiting |
     state = _state(pod, rules.container).get("waiting", {})
     detail = _said(state) or unscheduled(pod) or "no reason given"
     if wait.pull:
-        return Diagnosis(Reason.IMAGE_PULL, f"the build's own image cannot be pulled: {detail}")
+        return Diagnosis(Reason.IMAGE_PULL, f"the builder image cannot be pulled: {detail}")
     return Diagnosis(Reason.NEVER_SCHEDULED, f"the build container did not start: {detail}")
 
 

@@ -65,7 +65,7 @@ class Scanner:
                     return died
                 look = now + LOOK_SECONDS
             if self._stop.wait(PAUSE_SECONDS):
-                return "the build's deadline passed before the scan ended"
+                return "the build's deadline passed before the scan finished"
         return ""
 
     def _died(self) -> str:
@@ -78,7 +78,10 @@ class Scanner:
         for one in statuses:
             ended = (one.get("state") or {}).get("terminated")
             if one.get("name") == self._settings.container and ended and not self._done():
-                return f"the scanner ended with {ended.get('exitCode')} ({ended.get('reason', 'no reason')})"
+                return (
+                    f"the scanner exited with code {ended.get('exitCode')} "
+                    f"({ended.get('reason', 'no reason')})"
+                )
         return ""
 
     def _done(self) -> bool:
@@ -92,8 +95,8 @@ class Scanner:
             with (self._folder / "error").open("rb") as file:
                 file.seek(max(0, file.seek(0, 2) - 4096))
                 said = clean(file.read().decode("utf-8", "replace")).strip().rpartition("\n")[2]
-            return f"the scanner ended with {code}: {said}"
-        return f"the scanner ended with {code}"
+            return f"the scanner exited with code {code}: {said}"
+        return f"the scanner exited with code {code}"
 
     def _write(self, name: str, text: str) -> None:
         """Write a file atomically."""

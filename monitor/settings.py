@@ -148,7 +148,7 @@ class _Reader:
         value = (self.environ.get(name) or default).rstrip("/")
         parts = urlsplit(value)
         if parts.scheme not in ("http", "https") or not parts.hostname:
-            self.problems.append(f"{name} is {value!r}; give an http or https URL")
+            self.problems.append(f"{name} is {value!r}; expected an http or https URL")
         return value
 
     def seconds(self, name: str) -> datetime.timedelta:
@@ -158,6 +158,8 @@ class _Reader:
         except ValueError:
             value = 0.0
         if not 0 < value <= 86_400:
-            self.problems.append(f"{name} is {text!r}; give seconds above 0 and up to 86400")
+            self.problems.append(
+                f"{name} is {text!r}; expected a number of seconds greater than 0 and at most 86400"
+            )
             value = 1.0
         return datetime.timedelta(seconds=value)

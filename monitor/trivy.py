@@ -39,7 +39,7 @@ def read(path: Path) -> bytes:
         report = file.read(MAX_REPORT_BYTES + 1)
     if len(report) > MAX_REPORT_BYTES:
         raise UnreadableReport(
-            f"the scanner's report is bigger than {MAX_REPORT_BYTES} bytes; use a smaller base image"
+            f"the scanner's report is larger than {MAX_REPORT_BYTES} bytes; use a smaller base image"
         )
     return report
 
@@ -68,7 +68,7 @@ def _parsed(report: bytes) -> Mapping[str, Any]:
     version = data.get("SchemaVersion") if isinstance(data, dict) else None
     if not isinstance(data, dict) or version != SCHEMA_VERSION:
         raise UnreadableReport(
-            f"the scanner's report has SchemaVersion {version}; {SCHEMA_VERSION} is supported"
+            f"the scanner's report has SchemaVersion {version}; only {SCHEMA_VERSION} is supported"
         )
     return data
 

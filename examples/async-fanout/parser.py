@@ -1,4 +1,4 @@
-"""Queries several sources concurrently within the timeout. Shows the context, logging and retryable errors."""
+"""Queries several sources concurrently. Shows the context, logging and retryable errors."""
 
 import asyncio
 

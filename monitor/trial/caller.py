@@ -67,7 +67,7 @@ class Function:
             self._connection.request("POST", "/", data, {**call["headers"], "x-trial-call": str(number)})
             return _answer(json.loads(self._connection.getresponse().read()))
         except TimeoutError:
-            return Answer(error=_LATE, message=f"no answer within {patience:.0f} s", needs="more time")
+            return Answer(error=_LATE, message=f"no response within {patience:.0f} s", needs="more time")
         except (OSError, http.client.HTTPException, ValueError, KeyError):
             time.sleep(0.2)  # its port may outlast its connections
             self.listens(START_SECONDS / 2)
@@ -81,7 +81,7 @@ def _answer(reply: Json) -> Answer:
     asked = sorted(reply.get("requests", ()), key=lambda one: (one["method"], one["url"].partition("?")[0]))
     sent = [{"url": f"{one['method']} {one['url']}", "body": _parsed(one["body"])} for one in asked]
     missed = (f"{one['method']} {one['url'].partition('?')[0]}" for one in asked if not one.get("answered"))
-    needs, ms = next((f"an answer to {one}" for one in missed), ""), reply["metrics"]["durationMs"]
+    needs, ms = next((f"a recorded response for {one}" for one in missed), ""), reply["metrics"]["durationMs"]
     if "error" not in reply:
         result = {**reply["result"], "body": _parsed(reply["result"].get("body"))}
         return Answer({**result, "requests": sent}, ms=ms, needs=needs)
@@ -92,7 +92,12 @@ def _answer(reply: Json) -> Answer:
         message=error["message"],
         stack=error.get("stack", ""),
         ms=ms,
-        needs=needs or (f"what a trial lacks: {error['message']}" if error["retryable"] else ""),
+        needs=needs
+        or (
+            f"a resource that is unavailable in replay tests: {error['message']}"
+            if error["retryable"]
+            else ""
+        ),
     )
 
 

@@ -125,20 +125,24 @@ class _Differences(NamedTuple):
 def _by_errors(tries: Sequence[Try], *, has_failed: bool) -> Finding | None:
     """Return how a call fares that fails or lacks something; None if its values decide."""
     if not tries:
-        return Finding(UNJUDGED, "time ran out")
+        return Finding(UNJUDGED, "the replay test timed out")
     old, again, new = tries[0]
     if old.needs:
         return Finding(UNJUDGED, f"needs {old.needs}")
     if any(one.old.error != one.again.error for one in tries):
         return Finding(
-            UNJUDGED, f"the running code fails by chance: {old.message or again.message}".strip(": ")
+            UNJUDGED, f"the current code fails intermittently: {old.message or again.message}".strip(": ")
         )
     if old.error and new.needs:
         # A fix may get as far as a database. An invocation that succeeded with the old code is judged below:
         # otherwise a change could pass an approval gate by making every invocation need something.
         return Finding(UNJUDGED, f"needs {new.needs}")
     if old.error and old.error == new.error:
-        return Finding(SAME) if has_failed else Finding(UNJUDGED, f"fails in a trial only: {old.message}")
+        return (
+            Finding(SAME)
+            if has_failed
+            else Finding(UNJUDGED, f"fails only in the replay test: {old.message}")
+        )
     if new.error:
         return Finding(FAILS, new.message, stack=new.stack)
     return Finding(MENDED, old.error) if old.error else None

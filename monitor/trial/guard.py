@@ -35,4 +35,6 @@ def is_cut_off(host: str, port: int, seconds: float = SECONDS) -> bool:
 
 if __name__ == "__main__":
     if not is_cut_off(os.environ["KUBERNETES_SERVICE_HOST"], int(os.environ["KUBERNETES_SERVICE_PORT"])):
-        sys.exit("its pod reaches the network: trials need enforced NetworkPolicies, or Linux with Landlock")
+        sys.exit(
+            "the pod has network access; replay tests require enforced NetworkPolicies or Linux with Landlock"
+        )

@@ -28,7 +28,7 @@ type eventRefused struct {
 
 func (e *eventRefused) Error() string {
 	said := strings.Join(strings.Fields(string(e.body[:min(len(e.body), shownBytes)])), " ")
-	return fmt.Sprintf("events and calls reach a web application as POST /, which answered %d: %s", e.status, said)
+	return fmt.Sprintf("events and invocations are sent to a web application as POST /, which returned %d: %s", e.status, said)
 }
 
 func (e *eventRefused) Retryable() bool {

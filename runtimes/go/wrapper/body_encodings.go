@@ -32,21 +32,21 @@ func unpacked(body []byte, encoding string) ([]byte, error) {
 		return body, nil
 	case "gzip", "x-gzip":
 	default:
-		const format = "content-encoding '%.40s': send the body as it is, or packed by gzip"
+		const format = "content-encoding '%.40s' is not supported; send the body uncompressed or use gzip"
 		return nil, &invalidEvent{fmt.Sprintf(format, encoding), http.StatusUnsupportedMediaType}
 	}
 	reader, err := gzip.NewReader(bytes.NewReader(body))
 	if err != nil {
-		return nil, refuse("content-encoding is gzip, and the body is not")
+		return nil, refuse("content-encoding is gzip, but the body is not valid gzip data")
 	}
 	data, err := io.ReadAll(io.LimitReader(reader, mostUnpacked+1))
 	switch {
 	case len(data) > mostUnpacked:
-		return nil, refuse("the body has more than %d bytes when it is unpacked", mostUnpacked)
+		return nil, refuse("the body exceeds %d bytes after decompression", mostUnpacked)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return nil, refuse("content-encoding is gzip, and the end of the body is missing")
+		return nil, refuse("content-encoding is gzip, but the body is truncated")
 	case err != nil:
-		return nil, refuse("content-encoding is gzip, and the body is not")
+		return nil, refuse("content-encoding is gzip, but the body is not valid gzip data")
 	}
 	return data, nil
 }
@@ -55,7 +55,7 @@ func unpacked(body []byte, encoding string) ([]byte, error) {
 func textOf(body []byte, contentType string) (string, error) {
 	named := charsetName.FindStringSubmatch(contentType)
 	if named == nil {
-		return "", refuse("content type '%s': the body is not UTF-8, and names no charset, as in text/csv; "+
+		return "", refuse("content type '%s': the body is not UTF-8; specify a charset, as in text/csv; "+
 			"charset=windows-1252", contentType)
 	}
 	switch strings.ToLower(named[1]) {
@@ -71,7 +71,7 @@ func textOf(body []byte, contentType string) (string, error) {
 	case "utf-16", "utf-16le", "utf-16be":
 		return fromUTF16(body, strings.EqualFold(named[1], "utf-16be")), nil
 	}
-	return "", refuse("content type '%s': the body is not UTF-8, and cannot be read as %s", contentType, named[1])
+	return "", refuse("content type '%s': the body is not UTF-8 and cannot be decoded as %s", contentType, named[1])
 }
 
 // fromUTF16 heeds a byte order mark, which is no part of the text.

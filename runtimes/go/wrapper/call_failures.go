@@ -54,7 +54,7 @@ func (p *panicked) Error() string { return fmt.Sprintf("panic: %v", p.value) }
 type mismatch struct{ cause error }
 
 func (m *mismatch) Error() string {
-	return "the event's data does not fit the handler: " + m.cause.Error()
+	return "the event data does not match the handler's argument type: " + m.cause.Error()
 }
 
 func fromError(err error) *failure {
@@ -94,13 +94,13 @@ func timedOut(seconds float64, limit string) *failure {
 }
 
 func closed(address string) string {
-	const advice = "functions reach port 443 and their `connections`"
-	return fmt.Sprintf("it waits for a connection to %s, which does not answer; %s", address, advice)
+	const advice = "functions can only reach port 443 and their `connections`"
+	return fmt.Sprintf("it is still trying to connect to %s; %s", address, advice)
 }
 
 // pastDeadline is the failure of an event that came after its own deadline; a retry would come later still.
 func pastDeadline() *failure {
-	const message = "the event came after its metadata.deadlineAt; the handler was not called"
+	const message = "the event arrived after its metadata.deadlineAt; the handler was not called"
 	return &failure{code: "TIMEOUT_ERROR", message: message, status: 504, kind: "timeout"}
 }
 
@@ -114,28 +114,28 @@ func unavailable(message string) *failure {
 }
 
 func saturated(limit int) *failure {
-	return unavailable(fmt.Sprintf("%d calls are running (MAX_CONCURRENCY) and none ended in time", limit))
+	return unavailable(fmt.Sprintf("%d invocations are running (MAX_CONCURRENCY) and none finished in time", limit))
 }
 
-func callerGone() *failure { return unavailable("the caller has gone; the handler was not called") }
+func callerGone() *failure { return unavailable("the client disconnected; the handler was not called") }
 
 func shuttingDown() *failure { return unavailable("the instance is shutting down") }
 
 // resultNotJSON is the failure of a result that has no JSON form for what is at this place in it.
 func resultNotJSON(place string, err error) *failure {
-	const remedy = "return maps with text keys, structs, slices, texts, finite numbers, booleans and nil"
+	const remedy = "return maps with string keys, structs, slices, strings, finite numbers, booleans and nil"
 	if place != "" {
 		place += ": "
 	}
 	why := strings.TrimPrefix(err.Error(), "json: ")
-	message := fmt.Sprintf("the handler's result is not JSON: %s%s; %s", place, why, remedy)
+	message := fmt.Sprintf("the handler's result is not JSON-serializable: %s%s; %s", place, why, remedy)
 	return &failure{code: "RUNTIME_ERROR", message: cut(message), status: 422, kind: "runtime"}
 }
 
 // tooLong is the failure of a call whose answer the Broker would not take, however often it is made.
 func tooLong(size int) *failure {
-	const remedy = "return where you stored it"
-	message := fmt.Sprintf("the result has %d bytes, at most %d are allowed; %s", size, maxResultBytes, remedy)
+	const remedy = "store the result and return its location"
+	message := fmt.Sprintf("the result is %d bytes, but at most %d are allowed; %s", size, maxResultBytes, remedy)
 	return &failure{code: "RUNTIME_ERROR", message: message, status: 422, kind: "runtime"}
 }
 
@@ -224,7 +224,7 @@ func placeToWrite(err error) string {
 	text := err.Error()
 	if errors.As(err, &refused) && (errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EACCES)) ||
 		strings.Contains(text, "readonly database") || strings.Contains(text, "unable to open database file") {
-		return "; a function can write files below /tmp only"
+		return "; functions can only write files under /tmp"
 	}
 	return ""
 }

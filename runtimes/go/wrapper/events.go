@@ -125,7 +125,7 @@ func decode(header http.Header, body []byte) (*event, error) {
 func (e *event) restore() error {
 	var said map[string]json.RawMessage
 	if json.Unmarshal([]byte(e.attributes["invocation"]), &said) != nil || said == nil {
-		return refuse("the attribute invocation is no JSON object")
+		return refuse("the invocation attribute must be a JSON object")
 	}
 	for _, name := range []string{"id", "source", "type"} {
 		if value := text(said[name]); value != "" {
@@ -147,7 +147,7 @@ func decodeMode(header http.Header, mediaType string, body []byte) (*event, erro
 	case mediaType == structuredAs:
 		return structured(body)
 	case strings.HasPrefix(mediaType, "application/cloudevents"):
-		return nil, refuse("content type '%s': one event a request, as %s", mediaType, structuredAs)
+		return nil, refuse("content type '%s': batches are not supported; send one event per request as %s", mediaType, structuredAs)
 	}
 	found, err := binaryOrPlain(header, mediaType)
 	if err != nil {
@@ -191,8 +191,8 @@ func (e *event) hold(body []byte, mediaType, contentType string) error {
 	case isBytes(mediaType):
 		e.content = body
 	default:
-		return refuse("content type '%s': a body has to be JSON, as application/json or %s, text, as text/plain, "+
-			"or bytes, as application/octet-stream", mediaType, structuredAs)
+		return refuse("content type '%s': the body must be JSON (application/json or %s), text (text/plain) "+
+			"or binary (application/octet-stream)", mediaType, structuredAs)
 	}
 	e.data, _ = json.Marshal(e.content) // texts and bytes always can be
 	return nil
@@ -252,7 +252,7 @@ func (e *event) unwrap() error {
 	if string(fields["isBase64Encoded"]) == "true" {
 		raw, isBase64 := fromBase64(payload)
 		if !isBase64 {
-			return refuse("the payload is not base64, as isBase64Encoded says")
+			return refuse("isBase64Encoded is true, but the payload is not valid base64")
 		}
 		e.content = raw
 	}
@@ -265,7 +265,7 @@ func (e *event) takeMetadata(raw json.RawMessage) error {
 		return nil
 	}
 	if json.Unmarshal(raw, &e.metadata) != nil {
-		return refuse("metadata is no JSON object")
+		return refuse("metadata must be a JSON object")
 	}
 	value := e.metadata["deadlineAt"]
 	if value == nil {
@@ -274,7 +274,7 @@ func (e *event) takeMetadata(raw json.RawMessage) error {
 	written, _ := value.(string)
 	at, err := time.Parse(time.RFC3339Nano, strings.ToUpper(written))
 	if _, offset := at.Zone(); err != nil || offset%86400 != offset {
-		const allowed = "a time of RFC 3339 is allowed, as 2026-01-31T12:00:00Z"
+		const allowed = "expected an RFC 3339 timestamp, such as 2026-01-31T12:00:00Z"
 		return refuse("metadata.deadlineAt is '%.40v'; %s", value, allowed)
 	}
 	e.deadlineAt = at
@@ -334,7 +334,7 @@ func structured(body []byte) (*event, error) {
 		return nil, notJSON(err)
 	}
 	if document == nil {
-		return nil, refuse("a structured event is a JSON object")
+		return nil, refuse("a structured event must be a JSON object")
 	}
 	data, encoded := take(document, "data"), take(document, "data_base64")
 	attributes, err := texts(document)
@@ -346,7 +346,7 @@ func structured(body []byte) (*event, error) {
 	case err != nil:
 		return found, err
 	case data != nil && encoded != nil:
-		return found, refuse("data and data_base64 are both given")
+		return found, refuse("data and data_base64 are mutually exclusive")
 	case encoded != nil:
 		return found, found.holdBase64(encoded)
 	case data != nil:
@@ -376,7 +376,7 @@ func texts(document map[string]json.RawMessage) (found map[string]string, err er
 		case token == "true" || token == "false" || isWhole(token):
 			found[name] = token
 		default:
-			err = refuse("the attribute '%s' is neither text nor a whole number nor a boolean", name)
+			err = refuse("the attribute '%s' must be a string, an integer or a boolean", name)
 		}
 	}
 	return found, err
@@ -391,14 +391,14 @@ func check(attributes map[string]string, place string) error {
 		}
 	}
 	if version := attributes["specversion"]; version != "" && version != "1.0" {
-		problems = append(problems, fmt.Sprintf("specversion is '%.20s'; 1.0 is understood", version))
+		problems = append(problems, fmt.Sprintf("specversion is '%.20s'; only 1.0 is supported", version))
 	}
 	var strange []string
 	for name := range attributes {
 		if name == "data" {
-			strange = append(strange, place+"data is there; data is in the body")
+			strange = append(strange, place+"data is not allowed; send the data in the body")
 		} else if !isAttributeName(name) {
-			strange = append(strange, fmt.Sprintf("'%.80s' is no attribute name (a-z and 0-9)", name))
+			strange = append(strange, fmt.Sprintf("'%.80s' is not a valid attribute name (use a-z and 0-9)", name))
 		}
 	}
 	slices.Sort(strange)
@@ -423,7 +423,7 @@ func (e *event) holdBase64(encoded json.RawMessage) error {
 	contentType := e.attribute("datacontenttype")
 	raw, isBase64 := fromBase64(encoded)
 	if !isBase64 {
-		return refuse("data_base64 is not base64")
+		return refuse("data_base64 is not valid base64")
 	}
 	return e.hold(raw, mediaTypeOf(contentType), contentType)
 }

@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	errBroken = errors.New("the caller has gone, or the time of the call is over")
-	errLength = errors.New("the answer's body is not as long as its Content-Length says")
+	errBroken = errors.New("the client disconnected or the invocation timed out")
+	errLength = errors.New("the length of the response body does not match Content-Length")
 )
 
 // framingHeaders are the server's own.
@@ -64,7 +64,7 @@ func (e *exchange) WriteHeader(status int) {
 		return
 	}
 	if status < 200 || status > 599 {
-		panic(fmt.Sprintf("the answer's status is %d; 200 to 599 are allowed", status))
+		panic(fmt.Sprintf("the response status is %d; it must be between 200 and 599", status))
 	}
 	e.head = e.header.Clone()
 	isHeadOnly := e.request.method == http.MethodHead || e.request.admitted.isPreflight

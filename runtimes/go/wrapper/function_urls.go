@@ -19,8 +19,8 @@ import (
 
 const defaultRoute = "$default"
 
-var errNoAnswer = errors.New("the handler's result is no answer: " +
-	"statusCode is a number from 200 to 599, headers an object, cookies a list, and body a text")
+var errNoAnswer = errors.New("the handler returned an invalid HTTP response: " +
+	"statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string")
 
 // isText says whether a body is a text; others are base64 in JSON, and so are forms, as at AWS.
 func isText(contentType string, body []byte) bool {
@@ -98,7 +98,7 @@ func (e *exchange) answerWith(result []byte) error {
 	if said.IsBase64Encoded {
 		var err error
 		if body, err = base64.StdEncoding.AppendDecode(nil, body); err != nil {
-			return errors.New("the answer's body is not base64, as isBase64Encoded says")
+			return errors.New("isBase64Encoded is true, but the response body is not valid base64")
 		}
 	}
 	e.header.Set("Content-Type", jsonData)
@@ -111,7 +111,7 @@ func (e *exchange) answerWith(result []byte) error {
 	e.header.Del("Content-Length")
 	for name, values := range e.header {
 		if strings.ContainsAny(name+strings.Join(values, ""), "\r\n") {
-			return fmt.Errorf("the answer's header %q has a character that HTTP does not allow", name)
+			return fmt.Errorf("the response header %q contains an invalid character", name)
 		}
 	}
 	e.WriteHeader(said.StatusCode)

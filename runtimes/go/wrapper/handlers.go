@@ -104,7 +104,7 @@ func fitSimple[T any](handler func(T) (map[string]any, error)) function {
 func eventPosition(kind reflect.Type) (at int, problem string) {
 	switch {
 	case kind.IsVariadic():
-		return 0, "takes any number of arguments"
+		return 0, "is variadic"
 	case kind.NumIn() == 0, kind.NumIn() == 1 && kind.In(0) == contextType:
 		return -1, ""
 	case kind.NumIn() == 1:
@@ -114,13 +114,13 @@ func eventPosition(kind reflect.Type) (at int, problem string) {
 	case kind.NumIn() == 2 && kind.In(1) == contextType:
 		return 0, ""
 	}
-	return 0, fmt.Sprintf("takes %d arguments; it is called with the event, or context and event", kind.NumIn())
+	return 0, fmt.Sprintf("takes %d arguments; it must accept (event) or (context, event)", kind.NumIn())
 }
 
 func resultsProblem(kind reflect.Type) string {
 	count := kind.NumOut()
 	if count > 2 || (count == 2 && kind.Out(1) != errorType) {
-		return fmt.Sprintf("returns %d values; it returns a result and an error, one of them, or nothing", count)
+		return fmt.Sprintf("returns %d values; it must return a result and an error, one of them, or nothing", count)
 	}
 	return ""
 }

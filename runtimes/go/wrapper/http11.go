@@ -110,7 +110,7 @@ type connection struct {
 // Read reads what the peer sends, up to the limit of a request's head.
 func (c *connection) Read(into []byte) (int, error) {
 	if c.left <= 0 {
-		return 0, &badRequest{http.StatusRequestHeaderFieldsTooLarge, "the request's head is too large"}
+		return 0, &badRequest{http.StatusRequestHeaderFieldsTooLarge, "the request headers are too large"}
 	}
 	if c.inHead && !c.readBy.IsZero() { // the head comes in several pieces
 		c.readBy = time.Time{}
@@ -244,9 +244,9 @@ func unread(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
 		return err
 	case strings.HasPrefix(err.Error(), "unsupported transfer encoding"):
-		return &badRequest{http.StatusNotImplemented, "the only transfer coding that is understood is chunked"}
+		return &badRequest{http.StatusNotImplemented, "only chunked transfer encoding is supported"}
 	}
-	return &badRequest{http.StatusBadRequest, "the request is no HTTP: " + err.Error()}
+	return &badRequest{http.StatusBadRequest, "malformed HTTP request: " + err.Error()}
 }
 
 // checkHead refuses what is not served, and joins headers that came in several pieces. `came` are the head's bytes, if
@@ -255,13 +255,13 @@ func unread(err error) error {
 func checkHead(head *http.Request, came []byte, maxBody int64) error {
 	for name, values := range head.Header {
 		if strings.IndexByte(name, ' ') >= 0 {
-			return &badRequest{http.StatusBadRequest, "a header is not `name: value`"}
+			return &badRequest{http.StatusBadRequest, "a header is not in the form `name: value`"}
 		}
 		if len(values) < 2 {
 			continue
 		}
 		if singleHeaders[name] || strings.HasPrefix(name, "Ce-") {
-			return &badRequest{http.StatusBadRequest, "the header " + strings.ToLower(name) + " is given twice"}
+			return &badRequest{http.StatusBadRequest, "the header " + strings.ToLower(name) + " is duplicated"}
 		}
 		separator := ", "
 		if name == "Cookie" {
@@ -271,15 +271,15 @@ func checkHead(head *http.Request, came []byte, maxBody int64) error {
 	}
 	switch expected := head.Header.Get("Expect"); {
 	case head.ProtoMajor != 1:
-		return &badRequest{http.StatusHTTPVersionNotSupported, head.Proto + " is not served, only HTTP/1.1 and HTTP/1.0"}
+		return &badRequest{http.StatusHTTPVersionNotSupported, head.Proto + " is not supported; use HTTP/1.1 or HTTP/1.0"}
 	case head.ContentLength < 0 && hasHeader(came, "content-length"):
-		return &badRequest{http.StatusBadRequest, "Transfer-Encoding and Content-Length are both given"}
+		return &badRequest{http.StatusBadRequest, "Transfer-Encoding and Content-Length are mutually exclusive"}
 	case head.Host == "" && head.ProtoMinor > 0 && !hasHeader(came, "host"):
 		return &badRequest{http.StatusBadRequest, "the Host header is missing"}
 	case strings.Contains(head.Host, " "):
-		return &badRequest{http.StatusBadRequest, "the Host header names no host"}
+		return &badRequest{http.StatusBadRequest, "the Host header is invalid"}
 	case expected != "" && !strings.EqualFold(expected, "100-continue"):
-		return &badRequest{http.StatusExpectationFailed, "the only expectation that can be met is 100-continue"}
+		return &badRequest{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
 	case head.ContentLength > maxBody:
 		return tooLarge(maxBody)
 	}
@@ -358,7 +358,7 @@ func (c *connection) refuse(err error) {
 	if !errors.As(err, &why) {
 		return
 	}
-	logger("wrapper.server").Info("a request was refused", "status", why.status, "error", why.message)
+	logger("wrapper.server").Info("a request was rejected", "status", why.status, "error", why.message)
 	answer := &response{status: why.status, body: []byte(why.message + "\n")}
 	answer.set("Content-Type", "text/plain; charset=utf-8")
 	c.reject(answer, true)

@@ -25,7 +25,7 @@ const grace = 500 * time.Millisecond
 // shortWait is how long a call may wait without its caller being looked for.
 const shortWait = time.Millisecond
 
-var errNoReturn = errors.New("the handler ended its goroutine without returning")
+var errNoReturn = errors.New("the handler exited its goroutine without returning")
 
 // outcome is how a call ended: the result as JSON, or why there is none; never both.
 type outcome struct {

@@ -78,13 +78,13 @@ func run(handler any) int {
 	if path := os.Getenv("KNATIVE_LAMBDA_TRIAL"); path != "" {
 		trial, err := newReplayed(path)
 		if err != nil {
-			return fail(neverStarts, "the calls of the trial cannot be read: "+err.Error())
+			return fail(neverStarts, "cannot read the invocations for the replay test: "+err.Error())
 		}
 		respond = trial.around(respond)
 	}
 	server, err := listen(settings, guard.admit, respond)
 	if err != nil {
-		return fail(1, "the port cannot be served: "+err.Error())
+		return fail(1, "cannot listen on the port: "+err.Error())
 	}
 	return serve(settings, app, server, signals, stop)
 }

@@ -146,23 +146,23 @@ func (m *metrics) text(open bool) []byte {
 	m.lock.Lock()
 	defer m.lock.Unlock()
 	page := &page{labels: m.labels, open: open}
-	page.head("invocations_total", "counter", "Handler calls by how they ended.")
+	page.head("invocations_total", "counter", "Handler invocations by outcome.")
 	page.line("invocations_total", `status="success"`, m.succeeded.count(), "")
 	page.line("invocations_total", `status="error"`, m.failed.count(), "")
 	page.head("errors_total", "counter", "Errors by type.")
 	for _, kind := range slices.Sorted(maps.Keys(m.errors)) {
 		page.line("errors_total", `error_type="`+kind+`"`, m.errors[kind], "")
 	}
-	page.head("cold_starts_total", "counter", "First calls of an instance.")
+	page.head("cold_starts_total", "counter", "Cold starts (first invocations of an instance).")
 	page.line("cold_starts_total", "", min(1, m.started), "")
-	page.head("duration_seconds", "histogram", "How long handler calls took.")
+	page.head("duration_seconds", "histogram", "Duration of handler invocations in seconds.")
 	page.histogram("duration_seconds", `status="success"`, m.succeeded)
 	page.histogram("duration_seconds", `status="error"`, m.failed)
-	page.head("in_flight", "gauge", "Handler calls that are running.")
+	page.head("in_flight", "gauge", "Handler invocations in progress.")
 	page.line("in_flight", "", m.inFlight, "")
-	page.head("cold_start_seconds", "gauge", "From the process's birth until it served requests.")
+	page.head("cold_start_seconds", "gauge", "Seconds from process start to readiness.")
 	page.line("cold_start_seconds", "", rounded(m.coldStart, 1e4), "")
-	const starts = "From the process's birth until it served requests, and until its first call."
+	const starts = "Seconds from process start to readiness and to the first invocation."
 	page.head("start_duration_seconds", "histogram", starts)
 	page.histogram("start_duration_seconds", `until="ready"`, m.untilReady)
 	page.histogram("start_duration_seconds", `until="first_call"`, m.firstCall)

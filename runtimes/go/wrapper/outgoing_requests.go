@@ -211,7 +211,7 @@ func (r *replayed) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	asked.Answered, r.asked = found >= 0, append(r.asked, &asked)
 	if found < 0 {
-		return nil, fmt.Errorf("a trial has no answer to %s %s: %w", asked.Method, place, syscall.ECONNREFUSED)
+		return nil, fmt.Errorf("the replay test has no recorded response for %s %s: %w", asked.Method, place, syscall.ECONNREFUSED)
 	}
 	kept := r.kept[found]
 	r.kept = append(slices.Delete(r.kept, found, found+1), kept) // who asks again gets the next answer

@@ -43,10 +43,10 @@ type guard struct {
 func newGuard(settings settings, getenv func(string) string, isApplication bool) (made *guard, err error) {
 	made = &guard{origins: newOrigins(settings, getenv), isWeb: settings.web, isApplication: isApplication}
 	made.addressHeader = getenv("FUNCTION_CLIENT_ADDRESS_HEADER")
-	if made.tokens, err = secrets(getenv, "FUNCTION_TOKEN_FROM", tokenForm, "tokens of 16 characters or more"); err != nil {
+	if made.tokens, err = secrets(getenv, "FUNCTION_TOKEN_FROM", tokenForm, "tokens of at least 16 characters"); err != nil {
 		return nil, err
 	}
-	made.keys, err = secrets(getenv, "FUNCTION_SIGNATURE_FROM", keyForm, "whsec_ and base64 of 18 bytes or more")
+	made.keys, err = secrets(getenv, "FUNCTION_SIGNATURE_FROM", keyForm, "whsec_ followed by at least 18 bytes in base64")
 	return made, err
 }
 
@@ -60,13 +60,13 @@ func (g *guard) admit(request *request) *response {
 		return problem(http.StatusForbidden, unknownHost, "")
 	case g.isWeb && !isDirect && strings.HasPrefix(path, ownPaths+"/") && path != ownPaths+"/":
 		// Not 404, which the service would take for the gateway's own response.
-		return problem(http.StatusForbidden, "paths below "+ownPaths+"/ are the platform's, and not served by the gateway", "")
+		return problem(http.StatusForbidden, "paths under "+ownPaths+"/ are reserved for the platform and not served through the gateway", "")
 	case from == internalOrigin:
 		return nil
 	case !g.isWeb && isHealthOrMetrics(path):
-		return problem(http.StatusForbidden, "health and metrics are not served by a public address", "")
+		return problem(http.StatusForbidden, "health and metrics endpoints are not available on a public URL", "")
 	case hasEventHeaders(header):
-		return problem(http.StatusForbidden, "CloudEvents do not come by a public address; send them to the platform", "")
+		return problem(http.StatusForbidden, "CloudEvents are not accepted on a public URL; send them to the platform", "")
 	}
 	if original := header[originalHost]; original != nil { // the application must not see the cluster-local host either
 		request.head.Host = original[0]
@@ -95,9 +95,9 @@ func (g *guard) authenticate(request *request) *response {
 
 func (g *guard) unauthorized() *response {
 	if len(g.tokens) == 0 {
-		return problem(http.StatusUnauthorized, "sign the request as Standard Webhooks do, at most 5 minutes before", "")
+		return problem(http.StatusUnauthorized, "send a valid Standard Webhooks signature that is at most 5 minutes old", "")
 	}
-	answer := problem(http.StatusUnauthorized, "send a valid token, as `Authorization: Bearer`", "")
+	answer := problem(http.StatusUnauthorized, "send a valid token in the `Authorization: Bearer` header", "")
 	answer.set("WWW-Authenticate", "Bearer")
 	return answer
 }
@@ -173,7 +173,7 @@ func secrets(getenv func(string) string, setting, form, allowed string) ([]strin
 	}
 	found, right := strings.Fields(getenv(name)), regexp.MustCompile(form)
 	if len(found) == 0 || slices.ContainsFunc(found, func(each string) bool { return !right.MatchString(each) }) {
-		return nil, fmt.Errorf("%s cannot guard the public address; allowed: %s, parted by spaces", name, allowed)
+		return nil, fmt.Errorf("%s is not a valid secret for the public URL; expected %s, separated by spaces", name, allowed)
 	}
 	return found, nil
 }

@@ -21,7 +21,7 @@ func filterHeaders(header http.Header, admitted admission) {
 		} else if strings.EqualFold(name, "Set-Cookie") {
 			header[name] = slices.DeleteFunc(values, func(cookie string) bool { return isShared(cookie, admitted.sharedDomain) })
 			if len(header[name]) < len(values) {
-				logger("wrapper").Warn("a cookie for the domain of all functions was dropped; remove its Domain attribute")
+				logger("wrapper").Warn("dropped a cookie for the domain that all functions share; remove its Domain attribute")
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func (a *app) fail(onStuck func()) {
 		return
 	}
 	a.stopAccepting()
-	a.log.Error("a handler did not end in time and cannot be stopped; the instance ends to be replaced")
+	a.log.Error("a handler timed out and cannot be stopped; exiting so that the instance is replaced")
 	onStuck()
 }
 
@@ -56,7 +56,7 @@ func (a *app) respond(request *request, early func(*response)) *response {
 	case isHealthOrMetrics(path):
 		switch {
 		case !reading:
-			return problem(http.StatusMethodNotAllowed, method+" "+path+" is not served", "GET, HEAD")
+			return problem(http.StatusMethodNotAllowed, method+" "+path+" is not allowed", "GET, HEAD")
 		case path == "/metrics":
 			return a.metricsPage(request)
 		}
@@ -64,7 +64,7 @@ func (a *app) respond(request *request, early func(*response)) *response {
 	}
 	// Browsers ask for an icon unbidden, and the platform for ownPaths while a function changes its kind.
 	if a.settings.web || path == "/favicon.ico" || strings.HasPrefix(path, ownPaths+"/") {
-		return problem(http.StatusNotFound, "this path is not served", "")
+		return problem(http.StatusNotFound, "path not found", "")
 	}
 	return webApp{app: a}.request(request, early)
 }

@@ -83,7 +83,7 @@ func (r *reader) required(names ...string) string {
 			return value
 		}
 	}
-	r.problems = append(r.problems, names[0]+" is not set; the platform sets it to the function's own")
+	r.problems = append(r.problems, names[0]+" is not set; the platform sets it when it deploys the function")
 	return ""
 }
 
@@ -113,14 +113,14 @@ func (r *reader) number(name string, fallback, low, high float64) float64 {
 }
 
 func (r *reader) refuse(name string, low, high float64) {
-	problem := fmt.Sprintf("%s is '%s'; a number from %v to %v is allowed", name, r.getenv(name), low, high)
+	problem := fmt.Sprintf("%s is '%s'; expected a number from %v to %v", name, r.getenv(name), low, high)
 	r.problems = append(r.problems, problem)
 }
 
 func (r *reader) choice(name, fallback, other string) string {
 	word := cmp.Or(r.getenv(name), fallback)
 	if word != fallback && word != other {
-		r.problems = append(r.problems, fmt.Sprintf("%s is '%s'; allowed are %s, %s", name, word, fallback, other))
+		r.problems = append(r.problems, fmt.Sprintf("%s is '%s'; allowed values: %s, %s", name, word, fallback, other))
 	}
 	return word
 }
@@ -134,7 +134,7 @@ func (r *reader) level(name, fallback string) slog.Level {
 	}
 	level, known := levels[word]
 	if !known {
-		r.problems = append(r.problems, fmt.Sprintf("%s is '%s'; allowed are debug, info, warning, error", name, word))
+		r.problems = append(r.problems, fmt.Sprintf("%s is '%s'; allowed values: debug, info, warning, error", name, word))
 	}
 	return level
 }

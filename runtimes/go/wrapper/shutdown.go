@@ -55,7 +55,7 @@ func finish(settings settings, app *app, server *server, before map[string]strin
 	defer cancel()
 	drained := server.drain(limit)
 	if !drained {
-		log.Error("requests were still in flight at the end of the drain time")
+		log.Error("requests were still in flight when the drain timeout expired")
 	}
 	app.kept.flush()
 	app.tracer.close(spansTimeout)

@@ -107,7 +107,7 @@ func newTracer(getenv func(string) string, settings *settings) *tracer {
 	endpoint := cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), base+"/v1/traces")
 	parsed, err := url.Parse(endpoint)
 	if ofTraces("PROTOCOL") == "grpc" || err != nil || (parsed.Scheme != "http" && parsed.Scheme != "https") {
-		logger("wrapper").Warn("no spans are sent: OTLP over HTTP and an http(s) URL are needed", "endpoint", endpoint)
+		logger("wrapper").Warn("span export is disabled: it requires OTLP over HTTP and an http(s) URL", "endpoint", endpoint)
 		return nil
 	}
 	made := &tracer{
@@ -203,7 +203,7 @@ func (t *tracer) send(calls []*recording) {
 	body, _ := json.Marshal(map[string]any{"resourceSpans": []any{resource}}) // texts, numbers and booleans
 	err := t.post(body)
 	if err != nil && !t.failing {
-		logger("wrapper").Warn("spans are lost", "endpoint", t.url, "error", err.Error())
+		logger("wrapper").Warn("spans were dropped", "endpoint", t.url, "error", err.Error())
 	}
 	t.failing = err != nil
 }
@@ -224,7 +224,7 @@ func (t *tracer) post(body []byte) error {
 	defer response.Body.Close()
 	_, _ = io.Copy(io.Discard, response.Body) // so that the connection can be used again
 	if response.StatusCode >= http.StatusMultipleChoices {
-		return errors.New("the collector answered " + response.Status)
+		return errors.New("the collector returned " + response.Status)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (w webApp) conclude(c *call, path string, made outcome) *response {
 	case !begun:
 		status = statusGone
 	case made.failure == nil && status >= 500:
-		made.failure = badAnswer(fmt.Sprintf("the answer has the status %d", status))
+		made.failure = badAnswer(fmt.Sprintf("the response has status %d", status))
 	}
 	w.metrics.end(made.duration, made.failure, c.trace.sampledID())
 	w.logOutcome(c, made, &requested{c.exchange.request.method, path, status})
@@ -103,7 +103,7 @@ func refusal(failed *failure, c *call) *response {
 	if status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout {
 		status = http.StatusInternalServerError
 	}
-	answer := problem(status, failed.code+"; the function's log has the reason under "+c.correlationID, "")
+	answer := problem(status, failed.code+"; for details, search the function's log for "+c.correlationID, "")
 	if status == http.StatusServiceUnavailable {
 		answer.set("Retry-After", "1")
 	}

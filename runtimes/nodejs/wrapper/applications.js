@@ -33,7 +33,7 @@ class EventRefused extends Error {
 
   constructor(status, body) {
     const said = body.toString('utf8', 0, SHOWN_BYTES).trim().replace(/\s+/g, ' ');
-    super(`events and calls reach a web application as POST /, which answered ${status}: ${said}`);
+    super(`events and invocations are sent to a web application as POST /, which returned ${status}: ${said}`);
     this.retryable = status === 408 || status === 429 || status >= 500;
   }
 }

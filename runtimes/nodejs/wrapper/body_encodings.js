@@ -13,29 +13,29 @@ const CHARSET = /charset\s*=\s*["']?([\w.:-]+)/i;
 function unpacked(body, encoding) {
   if (/^(?:identity)?$/i.test(encoding)) return body;
   if (!/^(?:x-)?gzip$/i.test(encoding)) {
-    const message = `content-encoding '${encoding.slice(0, 40)}': send the body as it is, or packed by gzip`;
+    const message = `content-encoding '${encoding.slice(0, 40)}' is not supported; send the body uncompressed or use gzip`;
     throw Object.assign(new Error(message), { status: 415 });
   }
   try {
     return gunzipSync(body, { maxOutputLength: MOST_BYTES });
   } catch ({ code }) {
-    if (code === 'ERR_BUFFER_TOO_LARGE') throw new Error(`the body has more than ${MOST_BYTES} bytes when it is unpacked`);
-    if (code === 'Z_BUF_ERROR') throw new Error('content-encoding is gzip, and the end of the body is missing');
-    throw new Error('content-encoding is gzip, and the body is not');
+    if (code === 'ERR_BUFFER_TOO_LARGE') throw new Error(`the body exceeds ${MOST_BYTES} bytes after decompression`);
+    if (code === 'Z_BUF_ERROR') throw new Error('content-encoding is gzip, but the body is truncated');
+    throw new Error('content-encoding is gzip, but the body is not valid gzip data');
   }
 }
 
 /** Return a text in the charset that its content type names. Throws an Error that says why not. */
 function textOf(body, contentType) {
   const charset = CHARSET.exec(contentType)?.[1];
-  if (!charset) throw new Error('the body is not UTF-8, and names no charset, as in text/csv; charset=windows-1252');
+  if (!charset) throw new Error('the body is not UTF-8; specify a charset, as in text/csv; charset=windows-1252');
   try {
     const decoder = new TextDecoder(charset, { fatal: true });
     const text = decoder.decode(body);
     if (decoder.encoding !== 'windows-1252') return text;
     return text.replace(/[\x80-\x9f]/g, (each) => WINDOWS_1252[each.charCodeAt(0) - 0x80]);
   } catch {
-    throw new Error(`the body is not UTF-8, and cannot be read as ${charset}`);
+    throw new Error(`the body is not UTF-8 and cannot be decoded as ${charset}`);
   }
 }
 

@@ -60,10 +60,10 @@ function fromError(error) {
 /** Return a hint on writable folders if a file could not be written, or on where an event's attributes are. */
 function placeToWrite(error) {
   if (OF_EVENT.test(textOf(error))) {
-    return "; if the event's own is meant: it is in context.event, or in the data by HANDLER_EVENT: mixed";
+    return "; to read CloudEvent attributes, use context.event or set HANDLER_EVENT to mixed";
   }
   const refused = isObject(error) && error.path && ['EROFS', 'EACCES'].includes(error.code);
-  return refused || OF_SQLITE.test(textOf(error)) ? '; a function can write files below /tmp only' : '';
+  return refused || OF_SQLITE.test(textOf(error)) ? '; functions can only write files under /tmp' : '';
 }
 
 function timedOut(seconds, limit = 'spec.timeoutSeconds') {
@@ -75,14 +75,14 @@ function timedOut(seconds, limit = 'spec.timeoutSeconds') {
 
 function closed(address) {
   return (
-    `it waits for a connection to ${address}, which does not answer; ` +
-    'functions reach port 443 and their `connections`'
+    `it is still trying to connect to ${address}; ` +
+    'functions can only reach port 443 and their `connections`'
   );
 }
 
 /** An event came after its own deadline; a retry would come later still. */
 function pastDeadline() {
-  const message = 'the event came after its metadata.deadlineAt; the handler was not called';
+  const message = 'the event arrived after its metadata.deadlineAt; the handler was not called';
   return failure('TIMEOUT_ERROR', message, false, 504, 'timeout');
 }
 
@@ -91,13 +91,13 @@ function invalidRequest(message, status = 400) {
 }
 
 function saturated(limit) {
-  const message = `${limit} calls are running (MAX_CONCURRENCY) and none ended in time`;
+  const message = `${limit} invocations are running (MAX_CONCURRENCY) and none finished in time`;
   return failure('SYSTEM_ERROR', message, true, 503, 'other');
 }
 
 /** A call waited for longer than its caller did. */
 function callerGone() {
-  return failure('SYSTEM_ERROR', 'the caller has gone; the handler was not called', true, 503, 'other');
+  return failure('SYSTEM_ERROR', 'the client disconnected; the handler was not called', true, 503, 'other');
 }
 
 function shuttingDown() {
@@ -106,12 +106,12 @@ function shuttingDown() {
 
 /** The service does not say whether it makes a call for a durable run. */
 function platformAway(why) {
-  return failure('SYSTEM_ERROR', `the platform cannot be asked about this call: ${why}`, true, 503, 'other');
+  return failure('SYSTEM_ERROR', `cannot verify this invocation with the control plane: ${why}`, true, 503, 'other');
 }
 
 /** The Broker would not take the answer, however often the call is made. */
 function tooLong(size, limit) {
-  const message = `the result has ${size} bytes, at most ${limit} are allowed; return where you stored it`;
+  const message = `the result is ${size} bytes, but at most ${limit} are allowed; store the result and return its location`;
   return failure('RUNTIME_ERROR', message, false, 422, 'runtime');
 }
 

@@ -6,7 +6,7 @@
 const { DIRECT_TYPE } = require('./events');
 const { quote } = require('./replies');
 
-const REFUSAL = 'this function is durable: call it by `kn-lambda invoke` or by an event, which the platform keeps';
+const REFUSAL = 'a durable function cannot be called directly; use `kn-lambda invoke` or send an event';
 
 /** Return the answer by which the Broker hands an event to the platform; undefined for a direct call. */
 function passedOn(context, data) {

@@ -35,7 +35,7 @@ class Platform {
     const path = `/2025-12-01/durable-executions/${arn}/state?CheckpointToken=${checked}&Marker=${BEHIND_ALL}`;
     if (path.length > LONGEST_PATH) return false;
     const status = await statusOf(this.#url + path);
-    if (status !== 200 && !NOT_ITS_OWN.includes(status)) throw new Error(`the service answers ${status}`);
+    if (status !== 200 && !NOT_ITS_OWN.includes(status)) throw new Error(`the control plane returned ${status}`);
     return status === 200;
   }
 }
@@ -103,7 +103,7 @@ function statusOf(url, body) {
       response.resume();
       resolve(response.statusCode);
     });
-    request.on('timeout', () => request.destroy(new Error('the service does not answer')));
+    request.on('timeout', () => request.destroy(new Error('the control plane is not responding')));
     request.on('error', reject);
     request.end(body);
   });

@@ -12,7 +12,7 @@ const { follow } = require('./durable_calls');
 
 const CHECKS = 'DurableExecutionChecks'; // key of a call's data by which the platform asks what the handler would make of runs
 const PATIENCE_MS = 5000; // how long the SDK may take to load its plugins
-const OTHER_SDK = 'its SDK cannot be kept from running steps; @aws/durable-execution-sdk-js 2.3.1 and later can';
+const OTHER_SDK = 'this SDK version cannot replay without running steps; use @aws/durable-execution-sdk-js 2.3.1 or later';
 
 /**
  * Return a handler that can also be asked what it would do, and whose long calls outlast their callers; `wanted` and `code` are
@@ -33,7 +33,7 @@ async function check(asked, signal) {
   const env = { ...process.env, DURABLE_EXECUTION_PLUGINS: require.resolve('./durable_plugin') };
   const worker = new Worker(__filename, { workerData: asked, env, stdout: true, stderr: true });
   signal.addEventListener('abort', () => worker.terminate());
-  const ended = once(worker, 'exit').then(() => [{ unfit: 'its code ends the thread that replays it' }]);
+  const ended = once(worker, 'exit').then(() => [{ unfit: 'the function code terminated the replay thread' }]);
   const [answer] = await Promise.race([once(worker, 'message'), ended]);
   await worker.terminate();
   return answer;

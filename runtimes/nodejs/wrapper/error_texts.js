@@ -43,7 +43,7 @@ function textOf(error) {
     }
     return text;
   } catch {
-    return 'an error that cannot be turned into text';
+    return 'an error that cannot be converted to a string';
   }
 }
 

@@ -58,7 +58,7 @@ function decode(headers, body, newId) {
   if (type.startsWith(INVOKE_PREFIX) && isRecord(call.data) && Object.hasOwn(call.data, 'payload')) {
     if (source === DIRECT_SOURCE && Object.keys(call.data).length > 1) return call;
     if (call.data.isBase64Encoded === true) {
-      call.data.payload = base64(call.data.payload, 'the payload is not base64, as isBase64Encoded says');
+      call.data.payload = base64(call.data.payload, 'isBase64Encoded is true, but the payload is not valid base64');
     }
     return unwrapped(call.envelope, call.data);
   }
@@ -86,7 +86,7 @@ function described(headers, body, newId) {
 /** Return the call that an event stands for which had to take its function's address to get here. */
 function restored({ envelope, data }) {
   const said = json(Buffer.from(envelope.extensions.invocation));
-  if (!isRecord(said)) throw new InvalidEvent('the attribute invocation is no JSON object');
+  if (!isRecord(said)) throw new InvalidEvent('the invocation attribute must be a JSON object');
   for (const name of ['id', 'source', 'type']) if (typeof said[name] === 'string') envelope[name] = said[name];
   if ('subject' in said) envelope.subject = text(said.subject); // of an event that the function asked for; null: it had none
   return unwrapped(envelope, { ...said, payload: data });
@@ -95,7 +95,7 @@ function restored({ envelope, data }) {
 function mediaTypeOf(contentType) {
   const mediaType = contentType.split(';', 1)[0].trim().toLowerCase();
   if (mediaType.startsWith('application/cloudevents') && mediaType !== 'application/cloudevents+json') {
-    throw new InvalidEvent(`content type '${mediaType}': one event a request, as application/cloudevents+json`);
+    throw new InvalidEvent(`content type '${mediaType}': batches are not supported; send one event per request as application/cloudevents+json`);
   }
   return mediaType;
 }
@@ -107,7 +107,7 @@ function text(value) {
 function unwrapped(envelope, data) {
   const ids = { invocationId: text(data.invocationId), correlationId: text(data.correlationId) };
   const metadata = data.metadata ?? {};
-  if (!isRecord(metadata)) throw new InvalidEvent('metadata is no JSON object');
+  if (!isRecord(metadata)) throw new InvalidEvent('metadata must be a JSON object');
   const traceparent = `00-${metadata.traceId}-${metadata.spanId}-01`;
   return { envelope, data: data.payload, ...ids, metadata, deadlineAt: timeOf(metadata.deadlineAt), traceparent };
 }
@@ -119,7 +119,7 @@ function timeOf(value) {
   if (Number.isNaN(found) || !isDay(value.slice(0, 10))) {
     const shown = String(value).slice(0, 40);
     throw new InvalidEvent(
-      `metadata.deadlineAt is '${shown}'; a time of RFC 3339 is allowed, as 2026-01-31T12:00:00Z`,
+      `metadata.deadlineAt is '${shown}'; expected an RFC 3339 timestamp, such as 2026-01-31T12:00:00Z`,
     );
   }
   return found;
@@ -171,8 +171,8 @@ function content(body, mediaType, contentType) {
   if (!body.length || JSON_TYPE.test(mediaType)) return json(body);
   if (FORM_TYPE.test(mediaType) || !MEDIA_TYPE.test(mediaType)) {
     throw new InvalidEvent(
-      `content type '${mediaType}': a body has to be JSON, as application/json or application/cloudevents+json, ` +
-        'text, as text/plain, or bytes, as application/octet-stream',
+      `content type '${mediaType}': the body must be JSON (application/json or application/cloudevents+json), ` +
+        'text (text/plain) or binary (application/octet-stream)',
     );
   }
   if (!mediaType.startsWith('text/')) return body;
@@ -190,14 +190,14 @@ function isObject(text) {
 
 function structured(body) {
   const document = json(body);
-  if (!isRecord(document)) throw new InvalidEvent('a structured event is a JSON object');
+  if (!isRecord(document)) throw new InvalidEvent('a structured event must be a JSON object');
   const { data, data_base64: encoded = null, ...rest } = document;
   const envelope = envelopeOf(texts(rest), 'the attribute ');
   if (encoded === null) return { envelope, data };
-  if ((data ?? null) !== null) throw new InvalidEvent('data and data_base64 are both given');
+  if ((data ?? null) !== null) throw new InvalidEvent('data and data_base64 are mutually exclusive');
   const { datacontenttype: contentType } = envelope;
   const mediaType = contentType.split(';', 1)[0].trim().toLowerCase();
-  return { envelope, data: content(base64(encoded, 'data_base64 is not base64'), mediaType, contentType) };
+  return { envelope, data: content(base64(encoded, 'data_base64 is not valid base64'), mediaType, contentType) };
 }
 
 function texts(document) {
@@ -206,7 +206,7 @@ function texts(document) {
     if (typeof value === 'string' || typeof value === 'boolean' || Number.isInteger(value)) {
       found[name] = String(value);
     } else if (value !== null) {
-      throw new InvalidEvent(`the attribute '${name}' is neither text nor a whole number nor a boolean`);
+      throw new InvalidEvent(`the attribute '${name}' must be a string, an integer or a boolean`);
     }
   }
   return found;
@@ -217,14 +217,14 @@ function envelopeOf(attributes, place) {
   for (const name of REQUIRED) if (!attributes[name]) problems.push(`${place}${name} is missing or empty`);
   const version = attributes.specversion;
   if (version && version !== '1.0') {
-    problems.push(`specversion is '${version.slice(0, 20)}'; 1.0 is understood`);
+    problems.push(`specversion is '${version.slice(0, 20)}'; only 1.0 is supported`);
   }
   const envelope = { datacontenttype: JSON_DATA, extensions: {} };
   for (const name in attributes) {
     if (KNOWN.has(name)) envelope[name] = attributes[name];
-    else if (name === 'data') problems.push(`${place}data is there; data is in the body`);
+    else if (name === 'data') problems.push(`${place}data is not allowed; send the data in the body`);
     else if (ATTRIBUTE_NAME.test(name)) envelope.extensions[name] = attributes[name];
-    else problems.push(`'${name.slice(0, 80)}' is no attribute name (a-z and 0-9)`);
+    else problems.push(`'${name.slice(0, 80)}' is not a valid attribute name (use a-z and 0-9)`);
   }
   if (problems.length) throw new InvalidEvent(problems.join('; '));
   return envelope;

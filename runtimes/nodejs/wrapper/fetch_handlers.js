@@ -27,7 +27,7 @@ function listenerOf(holder) {
 
 /** Return the third argument of `fetch`, as Cloudflare's Workers have it. */
 function executionOf(context) {
-  const failed = (error) => logs.writeLate('what a call left running has failed', error, context);
+  const failed = (error) => logs.writeLate('a background task of an invocation failed', error, context);
   return { waitUntil: (promise) => void Promise.resolve(promise).catch(failed), passThroughOnException() {} };
 }
 
@@ -47,7 +47,7 @@ function listening(handler) {
 function answer(response, outgoing) {
   const whole = light.untouched(response);
   if (!whole && !(Number.isInteger(response?.status) && response.headers)) {
-    throw new Error('the handler has returned no Response; return one, such as Response.json(data)');
+    throw new Error('the handler did not return a Response; return one, such as Response.json(data)');
   }
   if (outgoing.writableEnded || outgoing.destroyed) return response.body?.cancel(); // too late
   outgoing.statusCode = response.status;

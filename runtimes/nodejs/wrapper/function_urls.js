@@ -10,7 +10,7 @@ const TEXT = /^(?:text\/|[^;]*[/+](?:json|xml|javascript|yaml)\s*(?:;|$))/i;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const DEFAULT = '$default';
 const OF_SERVER = /^(?:connection|content-length|keep-alive|transfer-encoding)$/i;
-const ALLOWED = 'statusCode is a number from 200 to 599, headers an object, cookies a list, and body a text';
+const ALLOWED = 'statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string';
 
 /** Say whether a body is a text; others are base64 in JSON, and so are forms, as at AWS. */
 function isText(contentType, body) {
@@ -62,9 +62,9 @@ function answer(response, result) {
   const isEncoded = said.isBase64Encoded === true;
   const isStatus = Number.isInteger(status) && status >= 200 && status <= 599;
   if (!isStatus || typeof headers !== 'object' || Array.isArray(headers) || !Array.isArray(cookies)) {
-    throw new Error(`the handler's result is no answer: ${ALLOWED}`);
+    throw new Error(`the handler returned an invalid HTTP response: ${ALLOWED}`);
   }
-  if (isEncoded && !BASE64.test(text)) throw new Error("the answer's body is not base64, as isBase64Encoded says");
+  if (isEncoded && !BASE64.test(text)) throw new Error("isBase64Encoded is true, but the response body is not valid base64");
   response.statusCode = status;
   response.setHeader('content-type', 'application/json');
   for (const [name, each] of Object.entries(headers)) if (!OF_SERVER.test(name)) response.setHeader(name, textOf(each));

@@ -27,7 +27,7 @@ const FALLBACKS = ['handler', 'main', 'parse', 'default', 'lambdaHandler'];
 const ENDINGS = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'];
 const SOURCE = /(?<!\.d)\.[mc]?[jt]s$/;
 const OWN_FILE = /Cannot find (?:module|package) '(?:\.{0,2}|[@~])\//; // by its path, or an alias of TypeScript's `paths`
-const SHAPES = 'export `function handler(event)` or `function handler(event, context)` (async is fine)';
+const SHAPES = 'export `function handler(event)` or `function handler(event, context)` (async is supported)';
 
 /** There is no function to call; the message says what was looked for, what is there and what to do. */
 class HandlerError extends Error {}
@@ -51,7 +51,7 @@ async function loadForWeb(wanted, code) {
     } catch (error) {
       const server = await servers.awaited();
       if (server) return fitted(wanted, listenerOf(server));
-      const why = `${module.found} exports no application, and no server of it listens after ${LISTEN_SECONDS} s`;
+      const why = `${module.found} exports no application and did not start a server within ${LISTEN_SECONDS} s`;
       throw new HandlerError(`${why}; ${error.message}`, { cause: error }); // the next start may be quicker
     }
   } finally {
@@ -70,7 +70,7 @@ function handlerOf(wanted, { found, exported, functionName }) {
   const { name, call } = findFunction(found, exported, functionName);
   const full = `${found}.${name}`;
   if (full !== wanted) {
-    logs.write('warning', 'wrapper.handlers', 'the handler is not the one named', { wanted, found: full });
+    logs.write('warning', 'wrapper.handlers', 'the configured handler was not found; using a fallback', { wanted, found: full });
   }
   return { name: full, call: checked(full, call) };
 }
@@ -84,8 +84,8 @@ function findModule(wanted, code) {
   }
   const present = list(code).filter((name) => SOURCE.test(name));
   throw new HandlerError(
-    `no module ${[...new Set(candidates)].join(' or ')} in the code folder; there is ` +
-      `${present.join(', ') || 'no JavaScript file'}: name the file parser.js, or ${named('module.function')}`,
+    `no module ${[...new Set(candidates)].join(' or ')} in the code folder; found ` +
+      `${present.join(', ') || 'no JavaScript file'}; name the file parser.js, or ${named('module.function')}`,
   );
 }
 
@@ -108,15 +108,15 @@ function list(folder) {
 async function importFile(name, file) {
   if (/ts$/.test(file) && !process.features.typescript) {
     throw new HandlerError(
-      `${path.basename(file)} is TypeScript, which Node.js runs by itself from 22.18 on, and this is ${process.version}; ` +
-        'name a newer runtime, or send the JavaScript that is made of it',
+      `${path.basename(file)} is TypeScript, which requires Node.js 22.18 or later, but this is ${process.version}; ` +
+        'use a newer runtime, or deploy the compiled JavaScript',
     );
   }
   const exit = process.exit;
   process.exit = (status) => {
     throw new HandlerError(
-      `${name} ended itself with process.exit(${status ?? ''}) when it was imported; ` +
-        `it seems to be a plain script: ${SHAPES}`,
+      `${name} called process.exit(${status ?? ''}) during import; ` +
+        `it appears to be a script: ${SHAPES}`,
     );
   };
   try {
@@ -158,7 +158,7 @@ function importProblem(error, file) {
   const text = error instanceof Error ? `${error.name}: ${error.message.split('\n')[0]}` : `thrown: ${String(error)}`;
   const place = placeOf(error, file);
   if (/MODULE_NOT_FOUND$/.test(error?.code)) {
-    const hint = OWN_FILE.test(text) ? 'is the file there, and does the import name its extension?' : 'is it in package.json?';
+    const hint = OWN_FILE.test(text) ? 'does the file exist, and does the import include its extension?' : 'is it in package.json?';
     return `${text}${place}; ${hint}`;
   }
   if (/(import statement|Unexpected token 'export')/.test(text)) {
@@ -189,14 +189,14 @@ function findFunction(module, exported, wanted) {
   const own = holders.flatMap((each) => Object.keys(each).filter((name) => isPlain(each[name])));
   throw new HandlerError(
     own.length
-      ? `${module} exports none of the functions ${names.join(', ')}; it exports ` +
-          `${[...new Set(own)].sort().join(', ')}: name one of them so, or ${named(`${module}.${own[0]}`)}`
-      : `${module} exports no function; it seems to be a plain script: ${SHAPES}`,
+      ? `${module} exports none of the functions ${names.join(', ')}; found ` +
+          `${[...new Set(own)].sort().join(', ')}; rename one of them, or ${named(`${module}.${own[0]}`)}`
+      : `${module} exports no function; it appears to be a script: ${SHAPES}`,
   );
 }
 
 function named(handler) {
-  return `deploy with --handler ${handler}, which is spec.runtime.handler`;
+  return `deploy with --handler ${handler} (spec.runtime.handler)`;
 }
 
 function isPlain(value) {
@@ -209,8 +209,8 @@ function checked(name, call) {
   }
   if (call.length > 2) {
     throw new HandlerError(
-      `${name} takes ${call.length} arguments; it is called with the event and the context, ` +
-        `and returns its result instead of calling back: ${SHAPES}`,
+      `${name} takes ${call.length} arguments; it must accept (event) or (event, context) ` +
+        `and return its result instead of using a callback: ${SHAPES}`,
     );
   }
   return call;

@@ -169,7 +169,7 @@ class Invoker {
   #late(call) {
     this.#answerFor(call);
     this.#watchdog.deadline = now(); // the signal's listeners are the handler's code
-    call.context.abort(new DOMException('the time of the call is over', 'TimeoutError'));
+    call.context.abort(new DOMException('the invocation timed out', 'TimeoutError'));
     this.#reportDeadline();
     call.timer = setTimeout(() => this.#running.has(call) && this.#onStuck(), GRACE_MS);
   }

@@ -91,10 +91,10 @@ function mayPass(cause) {
 
 main().catch((error) => {
   const explained = error instanceof InvalidSettings || error instanceof handlers.HandlerError;
-  let message = `the function cannot be started: ${error?.stack ?? error}`;
+  let message = `the function failed to start: ${error?.stack ?? error}`;
   if (explained) message = error.message;
-  else if (error?.syscall) message = `the port cannot be served: ${error.message}`;
-  if (error?.cause?.stack) logs.write('debug', 'wrapper', 'the cause', { stack: error.cause.stack });
+  else if (error?.syscall) message = `cannot listen on the port: ${error.message}`;
+  if (error?.cause?.stack) logs.write('debug', 'wrapper', 'cause of the startup failure', { stack: error.cause.stack });
   logs.write('critical', 'wrapper', message);
   exit(explained && !mayPass(error.cause) ? NEVER_STARTS : 1);
 });

@@ -85,20 +85,20 @@ class Metrics {
   /** Return everything in Prometheus' text format or in OpenMetrics. */
   text(openMetrics) {
     const page = new Page(this.#labels, openMetrics);
-    page.head('invocations_total', 'counter', 'Handler calls by how they ended.');
+    page.head('invocations_total', 'counter', 'Handler invocations by outcome.');
     for (const [status, { count }] of Object.entries(this.#durations)) {
       page.line('invocations_total', `status="${status}"`, count);
     }
     page.head('errors_total', 'counter', 'Errors by type.');
     for (const [kind, count] of this.#errors) page.line('errors_total', `error_type="${kind}"`, count);
-    page.head('cold_starts_total', 'counter', 'First calls of an instance.');
+    page.head('cold_starts_total', 'counter', 'Cold starts (first invocations of an instance).');
     page.line('cold_starts_total', '', Math.min(1, this.#started));
-    page.histograms('duration_seconds', 'status', this.#durations, 'How long handler calls took.');
-    page.head('in_flight', 'gauge', 'Handler calls that are running.');
+    page.histograms('duration_seconds', 'status', this.#durations, 'Duration of handler invocations in seconds.');
+    page.head('in_flight', 'gauge', 'Handler invocations in progress.');
     page.line('in_flight', '', this.#inFlight);
-    page.head('cold_start_seconds', 'gauge', "From the process's birth until it served requests.");
+    page.head('cold_start_seconds', 'gauge', "Seconds from process start to readiness.");
     page.line('cold_start_seconds', '', Number(this.#coldStartSeconds.toFixed(4)));
-    const text = "From the process's birth until it served requests, and until its first call.";
+    const text = "Seconds from process start to readiness and to the first invocation.";
     page.histograms('start_duration_seconds', 'until', this.#starts, text);
     return page.text();
   }

@@ -182,7 +182,7 @@ class Replayed {
     const likeness = (one) => 2 * (one.url === asked.url) + (one.body === asked.body);
     const [kept] = alike.sort((one, other) => likeness(other) - likeness(one));
     this.#asked.push({ ...asked, answered: Boolean(kept) });
-    if (!kept) throw Object.assign(new Error(`a trial has no answer to ${asked.method} ${place}`), { code: 'ECONNREFUSED' });
+    if (!kept) throw Object.assign(new Error(`the replay test has no recorded response for ${asked.method} ${place}`), { code: 'ECONNREFUSED' });
     this.#kept.sort((one, other) => (one === kept) - (other === kept)); // who asks again gets the next answer
     const { answer } = kept;
     return { ...kept, body: typeof answer === 'string' ? Buffer.from(answer) : Buffer.from(answer.base64, 'base64') };

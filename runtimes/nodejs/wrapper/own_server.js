@@ -35,7 +35,7 @@ async function started(settings) {
   const env = { ...process.env, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: port }; // Next.js listens on HOSTNAME
   const child = spawn('/bin/sh', ['-c', SHELL + command], { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true });
   const why = await silence(child, port);
-  if (why) throw new HandlerError(`\`${command}\` ${why}; it has to listen on the port in $PORT`, { cause: new Error(why) });
+  if (why) throw new HandlerError(`\`${command}\` ${why}; it must listen on the port in $PORT`, { cause: new Error(why) });
   await once(own.close(), 'close');
   child.once('exit', ended);
   const end = (milliseconds) => {
@@ -49,7 +49,7 @@ function commandOf() {
   const text = (name) => (fs.existsSync(name) ? fs.readFileSync(name, 'utf8').replace(/^\uFEFF/, '') : '');
   const command = /^web:[ \t]*(\S.*)/m.exec(text(NAME))?.[1] ?? JSON.parse(text('package.json') || '{}').scripts?.start;
   if (command) return command;
-  throw new HandlerError('there is no script `start`, and no Procfile with a line `web: COMMAND`; add one');
+  throw new HandlerError('no start command found; add a `start` script, or a Procfile with the line `web: COMMAND`');
 }
 
 async function listening(host, port) {
@@ -62,17 +62,17 @@ async function listening(host, port) {
 async function silence(child, port) {
   for (const latest = Date.now() + LISTEN_SECONDS * 1000; Date.now() < latest; await sleep(20)) {
     const status = child.exitCode ?? child.signalCode;
-    if (status !== null) return `has ended with the status ${status}`;
+    if (status !== null) return `exited with status ${status}`;
     const socket = net.connect(port, 'localhost');
     const listens = await once(socket, 'connect').catch(() => false);
     socket.destroy();
     if (listens) return '';
   }
-  return `does not answer after ${LISTEN_SECONDS} s`;
+  return `is not responding after ${LISTEN_SECONDS} s`;
 }
 
 function ended(status, signal) {
-  logs.write('critical', 'wrapper', `the function's server has ended with the status ${status ?? signal}`);
+  logs.write('critical', 'wrapper', `the function's server exited with status ${status ?? signal}`);
   exit(1);
 }
 

@@ -35,8 +35,8 @@ class Guard {
     this.#isWeb = settings.web;
     this.#addressHeader = (env.FUNCTION_CLIENT_ADDRESS_HEADER ?? '').toLowerCase();
     this.#isApplication = isApplication;
-    this.#tokens = secrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of 16 characters or more');
-    const keys = secrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ and base64 of 18 bytes or more');
+    this.#tokens = secrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of at least 16 characters');
+    const keys = secrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ followed by at least 18 bytes in base64');
     this.#keys = keys.map((each) => Buffer.from(each.slice('whsec_'.length), 'base64'));
     this.#admitted = { sharedDomain: this.#origins.sharedDomain };
   }
@@ -50,12 +50,12 @@ class Guard {
     const isDirect = origin === Origin.INTERNAL && !('x-forwarded-for' in headers);
     if (this.#isWeb && !isDirect && path.startsWith(`${OWN}/`) && path !== `${OWN}/`) {
       // Not 404, which the service would take for the gateway's own response.
-      return problem(403, `paths below ${OWN}/ are the platform's, and not served by the gateway`);
+      return problem(403, `paths under ${OWN}/ are reserved for the platform and not served through the gateway`);
     }
     if (origin === Origin.INTERNAL) return this.#admitted;
-    if (!this.#isWeb && (HEALTH.has(path) || path === '/metrics')) return problem(403, 'health and metrics are not served by a public address');
+    if (!this.#isWeb && (HEALTH.has(path) || path === '/metrics')) return problem(403, 'health and metrics endpoints are not available on a public URL');
     if (/^application\/cloudevents/i.test(headers['content-type']) || Object.keys(headers).some((name) => /^ce[-_]/.test(name))) {
-      return problem(403, 'CloudEvents do not come by a public address; send them to the platform');
+      return problem(403, 'CloudEvents are not accepted on a public URL; send them to the platform');
     }
     if (ORIGINAL_HOST in headers) restoreHost(request);
     return this.#authenticate(request);
@@ -71,8 +71,8 @@ class Guard {
   }
 
   #unauthorized() {
-    if (this.#tokens.length) return problem(401, 'send a valid token, as `Authorization: Bearer`', 'WWW-Authenticate', 'Bearer');
-    return problem(401, 'sign the request as Standard Webhooks do, at most 5 minutes before');
+    if (this.#tokens.length) return problem(401, 'send a valid token in the `Authorization: Bearer` header', 'WWW-Authenticate', 'Bearer');
+    return problem(401, 'send a valid Standard Webhooks signature that is at most 5 minutes old');
   }
 
   #hasToken({ authorization = '' }) {
@@ -125,7 +125,7 @@ function secrets(env, setting, form, allowed) {
   if (!name) return [];
   const found = (env[name] ?? '').trim().split(/\s+/);
   if (found.every((each) => form.test(each))) return found;
-  throw new InvalidSettings(`${name} cannot guard the public address; allowed: ${allowed}, parted by spaces`);
+  throw new InvalidSettings(`${name} is not a valid secret for the public URL; expected ${allowed}, separated by spaces`);
 }
 
 /** Make the socket report this request's client, because frameworks read the address there. */

@@ -51,7 +51,7 @@ function dropSharedCookies(response, sharedDomain) {
   const kept = cookies.filter((cookie) => !isShared(cookie, sharedDomain));
   if (kept.length === cookies.length) return;
   response.setHeader('set-cookie', kept);
-  logs.write('warning', 'wrapper', 'a cookie for the domain of all functions was dropped; remove its Domain attribute');
+  logs.write('warning', 'wrapper', 'dropped a cookie for the domain that all functions share; remove its Domain attribute');
 }
 
 /** Say whether a browser may send a cookie to other functions. */

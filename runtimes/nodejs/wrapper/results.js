@@ -6,7 +6,7 @@ const { DIRECT_SOURCE } = require('./events');
 const failures = require('./call_failures');
 
 const MAX_RESULT_BYTES = 8 * 1024 * 1024 - 16 * 1024; // of an event: the Broker takes 8 MiB, with fields about the call
-const ALLOWED = 'return objects, arrays, texts, numbers, booleans and null, or all of it as a Response';
+const ALLOWED = 'return objects, arrays, strings, numbers, booleans and null, or a Response';
 const SUSPECT = /null|\{(?:\}|"0":|"type":"Buffer")/; // only these may stand for what JSON does not have
 const EMPTIED = /^(?:Map|Set|WeakMap|WeakSet|Promise|Error)$/; // what was refused before HANDLER_EVENT, if it has no keys
 const JSON_TYPE = /^application\/(?:[^;]+\+)?json\b/i;
@@ -28,7 +28,7 @@ function outcomeOf(value, older = false) {
 }
 
 function refused(why) {
-  const message = `the handler's result is not JSON: ${why}; ${ALLOWED}`;
+  const message = `the handler's result is not JSON-serializable: ${why}; ${ALLOWED}`;
   return { failure: failures.fromError(new failures.ResultNotJson(message)) };
 }
 
@@ -49,7 +49,7 @@ function faultOf(given, older, place = '', key = '', above = []) {
   if (!place && (typeof value === 'function' || typeof value === 'symbol')) return told(`a ${typeof value}`);
   if (value === null && given !== null && tagOf(given) === 'Date' && !older) return told('an invalid Date');
   if (value === null || typeof value !== 'object') return '';
-  if (above.includes(value)) return told('an object that it is in itself');
+  if (above.includes(value)) return told('a circular reference');
   const keys = Object.keys(value);
   if (older ? !keys.length && EMPTIED.test(tagOf(value)) : isLost(given, value, keys)) return told(nameOf(given));
   for (const each of keys) {

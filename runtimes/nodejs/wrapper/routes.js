@@ -40,7 +40,7 @@ class App {
     this.#platform = platformOf(settings);
     this.#onStuck = onStuck;
     this.metrics = new Metrics(settings.functionName, settings.functionNamespace);
-    const message = 'a handler did not end in time and cannot be stopped; the instance ends to be replaced';
+    const message = 'a handler timed out and cannot be stopped; exiting so that the instance is replaced';
     this.invoker = new Invoker(handler, settings, () => this.#fail(message));
     const isMixed = settings.handlerEvent === 'mixed' && !handler.isApplication;
     this.#eventOf = isMixed ? require('./mixed_events').mixedFor(handler.call) : dataOf;
@@ -60,10 +60,10 @@ class App {
     } else if (!HEALTH.has(path) && path !== '/metrics') {
       // Browsers ask for an icon unbidden, and the platform for OWN while a function changes its kind.
       if (this.web && path !== '/favicon.ico' && !path.startsWith(`${OWN}/`)) this.web(request, send);
-      else if (path === '/') send(problem(405, `${method} / is not served; POST an event`, 'Allow', 'POST'));
-      else send(problem(404, 'this path is not served'));
+      else if (path === '/') send(problem(405, `${method} / is not allowed; POST an event`, 'Allow', 'POST'));
+      else send(problem(404, 'path not found'));
     } else if (method !== 'GET' && method !== 'HEAD') {
-      send(problem(405, `${method} ${path} is not served`, 'Allow', 'GET, HEAD'));
+      send(problem(405, `${method} ${path} is not allowed`, 'Allow', 'GET, HEAD'));
     } else if (path === '/metrics') {
       send(this.#metrics(request.headers.accept ?? ''));
     } else {
@@ -85,13 +85,13 @@ class App {
   uncaught(error) {
     if (error === INTERRUPTION) return;
     const call = this.invoker.current();
-    logs.writeLate('an error was thrown that nothing caught', error, call?.context);
+    logs.writeLate('uncaught exception', error, call?.context);
     if (call) this.invoker.expectEnd(call, error);
   }
 
   /** Log the rejection of a promise that no code awaits; its call goes on, or is over. */
   rejected(error) {
-    logs.writeLate('a promise failed that nothing waits for', error, this.invoker.current()?.context);
+    logs.writeLate('unhandled promise rejection', error, this.invoker.current()?.context);
   }
 
   /** Give up the instance: take no new calls, and have the server ended. */

@@ -27,7 +27,7 @@ const OPTIONS = {
 };
 const REFUSALS = {
   ERR_HTTP_REQUEST_TIMEOUT: [408, 'Request Timeout', 'the request did not arrive in time'],
-  HPE_HEADER_OVERFLOW: [431, 'Request Header Fields Too Large', 'the request head is larger than 32768 bytes'],
+  HPE_HEADER_OVERFLOW: [431, 'Request Header Fields Too Large', 'the request headers exceed 32768 bytes'],
 };
 
 /**
@@ -68,10 +68,10 @@ class Incoming extends http.IncomingMessage {
     for (let index = 0; index < raw.length; index += 2) {
       const name = raw[index].toLowerCase();
       if (!Object.hasOwn(headers, name)) headers[name] = raw[index + 1];
-      else if (SINGLE.has(name) || name.startsWith('ce-')) this.problem ||= `the header ${name} is given twice`;
+      else if (SINGLE.has(name) || name.startsWith('ce-')) this.problem ||= `the header ${name} is duplicated`;
       else headers[name] += (name === 'cookie' ? '; ' : ', ') + raw[index + 1];
     }
-    if (headers.host?.includes(' ')) this.problem ||= 'the Host header names no host';
+    if (headers.host?.includes(' ')) this.problem ||= 'the Host header is invalid';
     return headers;
   }
 }
@@ -150,7 +150,7 @@ class Server {
     request.response = response;
     const coding = headers['transfer-encoding'] ?? 'chunked';
     if (problem) this.#send(response, refusal(400, problem));
-    else if (!/^chunked$/i.test(coding)) this.#send(response, refusal(501, 'the only transfer coding that is understood is chunked'));
+    else if (!/^chunked$/i.test(coding)) this.#send(response, refusal(501, 'only chunked transfer encoding is supported'));
     else if (Number(headers['content-length'] ?? 0) > this.#maxBodyBytes) this.#refuseBody(request);
     else this.#admit(request);
   }
@@ -253,7 +253,7 @@ function pathOf(url) {
 
 /** Log why a request cannot be read, and return the response that says so. */
 function refusal(status, message) {
-  logs.write('info', 'wrapper.server', 'a request was refused', { status, error: message });
+  logs.write('info', 'wrapper.server', 'a request was rejected', { status, error: message });
   return { status, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: `${message}\n` };
 }
 
@@ -266,8 +266,8 @@ function refuse(error, socket) {
     socket.destroy();
     return;
   }
-  const [status, reason, text] = REFUSALS[error.code] ?? [400, 'Bad Request', `the request is no HTTP: ${error.message}`];
-  logs.write('info', 'wrapper.server', 'a request was refused', { status, error: text });
+  const [status, reason, text] = REFUSALS[error.code] ?? [400, 'Bad Request', `malformed HTTP request: ${error.message}`];
+  logs.write('info', 'wrapper.server', 'a request was rejected', { status, error: text });
   const head = `HTTP/1.1 ${status} ${reason}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n`;
   socket.end(`${head}Content-Length: ${Buffer.byteLength(text) + 1}\r\n\r\n${text}\n`);
 }

@@ -19,19 +19,19 @@ function settingsFrom(env) {
     if (!env[name]) return fallback;
     const value = /^[+-]?[0-9.]+(e[+-]?[0-9]+)?$/i.test(env[name]) ? Number(env[name]) : NaN;
     if (!(value >= low && value <= high) || (whole && !Number.isInteger(value))) {
-      problems.push(`${name} is '${env[name]}'; a number from ${low} to ${high} is allowed`);
+      problems.push(`${name} is '${env[name]}'; expected a number from ${low} to ${high}`);
     }
     return value;
   };
   const choice = (name, ...allowed) => {
     const text = env[name] || allowed[0];
-    if (!allowed.includes(text)) problems.push(`${name} is '${text}'; allowed are ${allowed.join(', ')}`);
+    if (!allowed.includes(text)) problems.push(`${name} is '${text}'; allowed values: ${allowed.join(', ')}`);
     return text;
   };
   const flag = (name) => choice(name, 'false', 'true') === 'true';
   const required = (name, ...others) => {
     const found = [name, ...others].find((each) => env[each]);
-    if (!found) problems.push(`${name} is not set; the platform sets it to the function's own`);
+    if (!found) problems.push(`${name} is not set; the platform sets it when it deploys the function`);
     return found ? env[found] : '';
   };
   const timeoutSeconds = number('TIMEOUT_SECONDS', 60, 0.01, 604_800, false);
@@ -56,7 +56,7 @@ function settingsFrom(env) {
     reportRefused: flag('REPORT_REFUSED'),
   };
   if (settings.web && settings.durable !== 'false') {
-    problems.push('a durable function answers no requests; take spec.durable or spec.http away');
+    problems.push('a durable function cannot serve HTTP requests; remove spec.durable or spec.http');
   }
   if (problems.length) throw new InvalidSettings(problems.join('; '));
   return Object.freeze(settings);
@@ -65,7 +65,7 @@ function settingsFrom(env) {
 function level(text, problems) {
   const name = (text || 'info').toLowerCase();
   const value = name === 'warn' ? 'warning' : name;
-  if (!LEVELS.includes(value)) problems.push(`LOG_LEVEL is '${text}'; allowed are ${LEVELS.join(', ')}`);
+  if (!LEVELS.includes(value)) problems.push(`LOG_LEVEL is '${text}'; allowed values: ${LEVELS.join(', ')}`);
   return value;
 }
 

@@ -35,7 +35,7 @@ async function finish(app, server, tracer, drainSeconds, ownEnd) {
   app.stopAccepting();
   const drained = await server.drain(drainSeconds);
   await unfollowed(latest - performance.now());
-  if (!drained) logs.write('error', 'wrapper', 'requests were still in flight at the end of the drain time');
+  if (!drained) logs.write('error', 'wrapper', 'requests were still in flight when the drain timeout expired');
   app.kept?.flush();
   await tracer?.close(SPANS_SECONDS);
   await ownEnd(latest - performance.now());

@@ -116,7 +116,7 @@ class Tracer {
       this.#failing = false;
     } catch (error) {
       const fields = { endpoint: this.url.href, error: error.message || error.code };
-      if (!this.#failing) logs.write('warning', 'wrapper', 'spans are lost', fields);
+      if (!this.#failing) logs.write('warning', 'wrapper', 'spans were dropped', fields);
       this.#failing = true;
     }
   }
@@ -127,9 +127,9 @@ function post(url, headers, body) {
   return new Promise((resolve, reject) => {
     const sent = request(url, { method: 'POST', headers, timeout: SEND_MS }, (response) => {
       response.resume().on('close', resolve);
-      if (response.statusCode >= 300) reject(new Error(`the collector answered ${response.statusCode}`));
+      if (response.statusCode >= 300) reject(new Error(`the collector returned ${response.statusCode}`));
     });
-    sent.on('error', reject).on('timeout', () => sent.destroy(new Error('the collector does not answer')));
+    sent.on('error', reject).on('timeout', () => sent.destroy(new Error('the collector is not responding')));
     sent.end(body);
   });
 }
@@ -140,7 +140,7 @@ function create(env, settings) {
   const base = env.OTEL_EXPORTER_OTLP_ENDPOINT || '';
   const endpoint = env.OTEL_EXPORTER_OTLP_TRACES_ENDPOINT || `${base.replace(/\/+$/, '')}/v1/traces`;
   if (ofTraces('PROTOCOL') === 'grpc' || !/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint)) {
-    const message = 'no spans are sent: OTLP over HTTP and an http(s) URL are needed';
+    const message = 'span export is disabled: it requires OTLP over HTTP and an http(s) URL';
     logs.write('warning', 'wrapper', message, { endpoint });
     return null;
   }

@@ -13,7 +13,7 @@
 
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 
-const INTERRUPTION = 'a handler that never returns was interrupted';
+const INTERRUPTION = 'interrupted a handler that did not return';
 
 class Watchdog {
   #shared = new Float64Array(new SharedArrayBuffer(8));

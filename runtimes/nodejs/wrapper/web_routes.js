@@ -62,7 +62,7 @@ function conclude(app, { method, path, caller: { response, socket } }, context, 
   } else if (!app.accepting || (outcome.failure && !response.writableEnded)) {
     socket?.destroySoon();
   }
-  if (status >= 500) outcome.failure ??= failures.badAnswer(`the answer has the status ${status}`);
+  if (status >= 500) outcome.failure ??= failures.badAnswer(`the response has status ${status}`);
   app.count(context, outcome);
   logOutcome(context, outcome, { method, path, status });
   context.recording?.record(outcome);
@@ -71,7 +71,7 @@ function conclude(app, { method, path, caller: { response, socket } }, context, 
 
 /** Return the answer to a failed request. Its error may tell what callers must not know. */
 function refusal({ code, status }, context) {
-  const message = `${code}; the function's log has the reason under ${context.correlationId}`;
+  const message = `${code}; for details, search the function's log for ${context.correlationId}`;
   return status === 503 ? problem(503, message, 'Retry-After', '1') : problem(status === 504 ? 504 : 500, message);
 }
 

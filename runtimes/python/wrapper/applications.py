@@ -35,7 +35,7 @@ class EventRefused(Exception):
     def __init__(self, status: int, body: bytes) -> None:
         said = " ".join(body[:_SHOWN_BYTES].decode(errors="replace").split())
         super().__init__(
-            f"events and calls reach a web application as POST /, which answered {status}: {said}"
+            f"events and invocations are sent to a web application as POST /, which returned {status}: {said}"
         )
         self.retryable = status in (408, 429) or status >= 500
 
@@ -53,7 +53,7 @@ class Application(Handler):
 
         def result() -> dict[str, Any] | None:
             if not exchange.ended and not exchange.is_gone():
-                raise RuntimeError("the application returned before the end of its answer")
+                raise RuntimeError("the application returned before completing its response")
             return None if exchange is data else _result_of(exchange)
 
         running = self.function(exchange)

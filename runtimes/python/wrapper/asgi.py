@@ -127,4 +127,4 @@ class _Talk:
         if last:
             self.answered.set_result(None)
         elif exchange.broken:
-            raise ConnectionAbortedError("the caller has gone")
+            raise ConnectionAbortedError("the client disconnected")

@@ -21,16 +21,18 @@ def unpacked(body: bytes, encoding: str) -> bytes:
     if encoding.lower() in ("", "identity"):
         return body
     if encoding.lower() not in ("gzip", "x-gzip"):
-        raise LookupError(f"content-encoding {encoding[:40]!r}: send the body as it is, or packed by gzip")
+        raise LookupError(
+            f"content-encoding {encoding[:40]!r} is not supported; send the body uncompressed or use gzip"
+        )
     unpacker = zlib.decompressobj(_GZIP)
     try:
         data = unpacker.decompress(body, MOST_BYTES + 1)
     except zlib.error as error:
-        raise ValueError("content-encoding is gzip, and the body is not") from error
+        raise ValueError("content-encoding is gzip, but the body is not valid gzip data") from error
     if len(data) > MOST_BYTES:
-        raise ValueError(f"the body has more than {MOST_BYTES} bytes when it is unpacked")
+        raise ValueError(f"the body exceeds {MOST_BYTES} bytes after decompression")
     if not unpacker.eof:
-        raise ValueError("content-encoding is gzip, and the end of the body is missing")
+        raise ValueError("content-encoding is gzip, but the body is truncated")
     return data
 
 
@@ -38,9 +40,9 @@ def text_of(body: bytes, content_type: str) -> str:
     """Return a text in the charset that its content type names. Raises ValueError."""
     named = _CHARSET.search(content_type)
     if not named:
-        raise ValueError("the body is not UTF-8, and names no charset, as in text/csv; charset=windows-1252")
+        raise ValueError("the body is not UTF-8; specify a charset, as in text/csv; charset=windows-1252")
     try:
         found = codecs.lookup(named[1]).name
         return body.decode(_ON_THE_WEB.get(found, found))
     except (LookupError, UnicodeError) as error:
-        raise ValueError(f"the body is not UTF-8, and cannot be read as {named[1]}") from error
+        raise ValueError(f"the body is not UTF-8 and cannot be decoded as {named[1]}") from error

@@ -125,14 +125,14 @@ def timed_out(seconds: float, limit: str = "spec.timeoutSeconds") -> Failure:
 
 def _closed(address: str) -> str:
     return (
-        f"it waits for a connection to {address}, which does not answer; "
-        "functions reach port 443 and their `connections`"
+        f"it is still trying to connect to {address}; functions can only reach port 443 and their "
+        "`connections`"
     )
 
 
 def past_deadline() -> Failure:
     """Return the failure of an event that came after its own deadline; a retry would come later still."""
-    message = "the event came after its metadata.deadlineAt; the handler was not called"
+    message = "the event arrived after its metadata.deadlineAt; the handler was not called"
     return Failure(Code.TIMEOUT, message, False, 504, "timeout")
 
 
@@ -143,13 +143,13 @@ def invalid_request(message: str, status: int = 400) -> Failure:
 
 def saturated(limit: int) -> Failure:
     """Return the failure of a call that found no free place in time."""
-    message = f"{limit} calls are running (MAX_CONCURRENCY) and none ended in time"
+    message = f"{limit} invocations are running (MAX_CONCURRENCY) and none finished in time"
     return Failure(Code.SYSTEM, message, True, 503, "other")
 
 
 def caller_gone() -> Failure:
     """Return the failure of a call that waited for longer than its caller did."""
-    return Failure(Code.SYSTEM, "the caller has gone; the handler was not called", True, 503, "other")
+    return Failure(Code.SYSTEM, "the client disconnected; the handler was not called", True, 503, "other")
 
 
 def shutting_down() -> Failure:
@@ -159,12 +159,17 @@ def shutting_down() -> Failure:
 
 def platform_away(why: str) -> Failure:
     """Return the failure of a call for a durable run while the service does not say whether it makes it."""
-    return Failure(Code.SYSTEM, f"the platform cannot be asked about this call: {why}", True, 503, "other")
+    return Failure(
+        Code.SYSTEM, f"cannot verify this invocation with the control plane: {why}", True, 503, "other"
+    )
 
 
 def too_long(size: int, limit: int) -> Failure:
     """Return the failure of a call whose answer the Broker would not take, however often it is made."""
-    message = f"the result has {size} bytes, at most {limit} are allowed; return where you stored it"
+    message = (
+        f"the result is {size} bytes, but at most {limit} are allowed; store the result and return "
+        "its location"
+    )
     return Failure(Code.RUNTIME, message, False, 422, "runtime")
 
 
@@ -242,7 +247,7 @@ def _text(error: BaseException) -> str:
 def place_to_write(error: BaseException, text: str) -> str:
     """Return a hint on writable folders if a file could not be written, or on the event's attributes."""
     if _OF_EVENT.search(text):
-        return "; if the event's own is meant: it is in context.event, or in the data by HANDLER_EVENT: mixed"
+        return "; to read CloudEvent attributes, use context.event or set HANDLER_EVENT to mixed"
     refused = isinstance(error, OSError) and error.filename and error.errno in (errno.EROFS, errno.EACCES)
     told = any(each in text for each in _OF_SQLITE)
-    return "; a function can write files below /tmp only" if refused or told else ""
+    return "; functions can only write files under /tmp" if refused or told else ""

@@ -12,7 +12,7 @@ from .events import DIRECT_TYPE, INVOKE_PREFIX
 from .http11 import Response
 from .replies import quote
 
-REFUSAL = "this function is durable: call it by `kn-lambda invoke` or by an event, which the platform keeps"
+REFUSAL = "a durable function cannot be called directly; use `kn-lambda invoke` or send an event"
 
 
 def passed_on(context: Context, data: Any) -> Response | None:

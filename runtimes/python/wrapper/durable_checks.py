@@ -22,8 +22,8 @@ CHECKS = "DurableExecutionChecks"
 """Key of a call's data by which the platform asks what the handler would make of runs."""
 _THREADS = 8
 """Replays at one time: each waits a tenth of a second for the SDK's own threads."""
-_OWN = "its handler itself has to have the decorator durable_execution"
-_OTHER_SDK = "its SDK cannot be kept from running steps; aws-durable-execution-sdk-python 3 can"
+_OWN = "the handler itself must be decorated with durable_execution"
+_OTHER_SDK = "this SDK version cannot replay without running steps; use aws-durable-execution-sdk-python 3"
 _replays: ContextVar[bool] = ContextVar("replays", default=False)
 
 
@@ -126,7 +126,7 @@ def _guard(sdk: str) -> Any:
 
         def _halt(self, info: Any) -> None:
             self.next.append({"type": info.operation_type.value, "name": info.name or ""})
-            raise Halt("a replay begins nothing new")
+            raise Halt("a replay must not start new operations")
 
     return Guard()
 

@@ -97,7 +97,8 @@ def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]
         envelope, data = _structured(body)
     elif media_type.startswith("application/cloudevents"):
         raise InvalidEvent(
-            f"content type {media_type!r}: one event a request, as application/cloudevents+json"
+            f"content type {media_type!r}: batches are not supported; send one event per request as "
+            "application/cloudevents+json"
         )
     else:
         envelope, data = _binary_or_plain(headers, media_type, body, new_id)
@@ -105,7 +106,9 @@ def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]
         if envelope.source == DIRECT_SOURCE and len(data) > 1:
             return Call(envelope, data)
         if data.get("isBase64Encoded") is True:
-            data["payload"] = _base64(data["payload"], "the payload is not base64, as isBase64Encoded says")
+            data["payload"] = _base64(
+                data["payload"], "isBase64Encoded is true, but the payload is not valid base64"
+            )
         return _unwrapped(envelope, data)
     if envelope.type == START_TYPE and "invocation" in envelope.extensions:
         return _restored(envelope, data)
@@ -136,7 +139,7 @@ def _restored(envelope: Envelope, payload: Any) -> Call:
     """Return the call that an event stands for which had to take its function's address to get here."""
     said = _json(envelope.extensions["invocation"].encode(errors="backslashreplace"))
     if not isinstance(said, dict):
-        raise InvalidEvent("the attribute invocation is no JSON object")
+        raise InvalidEvent("the invocation attribute must be a JSON object")
     own = {name: said[name] for name in ("id", "source", "type") if isinstance(said.get(name), str)}
     if "subject" in said:  # of an event that the function asked for; null: it had none
         own["subject"] = said["subject"] if isinstance(said["subject"], str) else None
@@ -150,7 +153,7 @@ def _unwrapped(envelope: Envelope, data: Mapping[str, Any]) -> Call:
     if metadata is None:
         return Call(envelope, data["payload"], invocation_id, correlation_id)
     if not isinstance(metadata, dict):
-        raise InvalidEvent("metadata is no JSON object")
+        raise InvalidEvent("metadata must be a JSON object")
     trace = {"traceparent": f"00-{metadata.get('traceId')}-{metadata.get('spanId')}-01"}
     deadline = metadata.get("deadlineAt")
     deadline_at = None if deadline is None else _time(deadline)
@@ -167,7 +170,8 @@ def _time(text: Any) -> float:
     except (ValueError, OverflowError):
         pass
     raise InvalidEvent(
-        f"metadata.deadlineAt is {str(text)[:40]!r}; a time of RFC 3339 is allowed, as 2026-01-31T12:00:00Z"
+        f"metadata.deadlineAt is {str(text)[:40]!r}; expected an RFC 3339 timestamp, such as "
+        "2026-01-31T12:00:00Z"
     )
 
 
@@ -214,8 +218,8 @@ def _content(body: bytes, media_type: str, content_type: str) -> Any:
         return _json(body)
     if _FORM_TYPE.match(media_type) or not _MEDIA_TYPE.fullmatch(media_type):
         raise InvalidEvent(
-            f"content type {media_type!r}: a body has to be JSON, as application/json or "
-            "application/cloudevents+json, text, as text/plain, or bytes, as application/octet-stream"
+            f"content type {media_type!r}: the body must be JSON (application/json or "
+            "application/cloudevents+json), text (text/plain) or binary (application/octet-stream)"
         )
     if not media_type.startswith("text/"):
         return body
@@ -239,16 +243,16 @@ def _is_object(text: str) -> bool:
 def _structured(body: bytes) -> tuple[Envelope, Any]:
     document = _json(body)
     if not isinstance(document, dict):
-        raise InvalidEvent("a structured event is a JSON object")
+        raise InvalidEvent("a structured event must be a JSON object")
     data = document.pop("data", None)
     encoded = document.pop("data_base64", None)
     envelope = _envelope(_texts(document), "the attribute {}")
     if encoded is not None:
         if data is not None:
-            raise InvalidEvent("data and data_base64 are both given")
+            raise InvalidEvent("data and data_base64 are mutually exclusive")
         content_type = envelope.datacontenttype or ""
         media_type = content_type.partition(";")[0].strip().lower()
-        data = _content(_base64(encoded, "data_base64 is not base64"), media_type, content_type)
+        data = _content(_base64(encoded, "data_base64 is not valid base64"), media_type, content_type)
     return envelope, data
 
 
@@ -260,7 +264,7 @@ def _texts(document: Mapping[str, Any]) -> dict[str, str]:
         elif isinstance(value, str | int):
             texts[name] = str(value)
         elif value is not None:
-            raise InvalidEvent(f"the attribute {name!r} is neither text nor a whole number nor a boolean")
+            raise InvalidEvent(f"the attribute {name!r} must be a string, an integer or a boolean")
     return texts
 
 
@@ -290,11 +294,11 @@ def _envelope(attributes: dict[str, str], place: str) -> Envelope:
 def _problems(attributes: Mapping[str, str], place: str) -> list[str]:
     problems = [f"{place.format(name)} is missing or empty" for name in _REQUIRED if not attributes.get(name)]
     if attributes.get("specversion", "1.0") not in ("1.0", ""):
-        problems.append(f"specversion is {attributes['specversion'][:20]!r}; 1.0 is understood")
+        problems.append(f"specversion is {attributes['specversion'][:20]!r}; only 1.0 is supported")
     if "data" in attributes:
-        problems.append(f"{place.format('data')} is there; data is in the body")
+        problems.append(f"{place.format('data')} is not allowed; send the data in the body")
     return problems + [
-        f"{name[:80]!r} is no attribute name (a-z and 0-9)"
+        f"{name[:80]!r} is not a valid attribute name (use a-z and 0-9)"
         for name in attributes
         if not _ATTRIBUTE_NAME.fullmatch(name)
     ]

@@ -42,11 +42,11 @@ class Exchange:
     def start(self, status: int, headers: Iterable[tuple[str, str]]) -> None:
         """Take the head, which is sent with the first piece. Raises ValueError."""
         if not 200 <= status <= 599:
-            raise ValueError(f"the answer's status is {status}; 200 to 599 are allowed")
+            raise ValueError(f"the response status is {status}; it must be between 200 and 599")
         said = [(name.lower(), value) for name, value in headers]
         for name, value in said:
             if not _HEADER.fullmatch(f"{name}: {value}") or ":" in name:
-                raise ValueError(f"the answer's header {name!r} has a character that HTTP does not allow")
+                raise ValueError(f"the response header {name!r} contains an invalid character")
         self.status, self.headers = status, [each for each in said if each[0] not in _OF_CONNECTION]
 
     def header(self, name: str) -> str:
@@ -56,7 +56,7 @@ class Exchange:
     def write(self, piece: bytes, *, last: bool = False) -> None:
         """Add a piece to the answer. Raises ValueError for one that does not fit its head."""
         if not self.status or self.ended:
-            raise ValueError("a piece of the answer came before its status, or after its end")
+            raise ValueError("response data was sent before the status or after the end of the response")
         self._send(piece, last)
         self.ended = last
 
@@ -133,5 +133,5 @@ class Connected(Exchange):
         if self._left is not None:
             self._left -= len(piece)
             if self._left < 0 or (last and self._left):
-                raise ValueError("the answer's body is not as long as its Content-Length says")
+                raise ValueError("the length of the response body does not match Content-Length")
         return piece

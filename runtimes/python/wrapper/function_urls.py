@@ -17,7 +17,7 @@ from .http11 import MONTHS
 
 _TEXT = re.compile(r"text/|[^;]*[/+](?:json|xml|javascript|yaml)\s*(?:;|$)", re.IGNORECASE)
 _DEFAULT = "$default"
-_ALLOWED = "statusCode is a number from 200 to 599, headers an object, cookies a list, and body a text"
+_ALLOWED = "statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string"
 
 
 def is_text(content_type: str) -> bool:
@@ -77,7 +77,7 @@ def answer(exchange: Exchange, result: str) -> None:
     said = value if isinstance(value, dict) and "statusCode" in value else {"statusCode": 200, "body": value}
     status, named, cookies = said["statusCode"], said.get("headers") or {}, said.get("cookies") or []
     if type(status) is not int or not isinstance(named, dict) or not isinstance(cookies, list):
-        raise ValueError(f"the handler's result is no answer: {_ALLOWED}")
+        raise ValueError(f"the handler returned an invalid HTTP response: {_ALLOWED}")
     headers = {"content-type": "application/json"} | {
         name.lower(): _text(each) for name, each in named.items()
     }

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 CONVENTIONAL_MODULES = ("parser", "main", "handler", "index")
 FALLBACK_FUNCTIONS = ("handler", "main", "parse", "lambda_handler", "handle")
 
-_SHAPES = "write `def handler(event):` or `def handler(event, context):` (async is fine)"
+_SHAPES = "write `def handler(event):` or `def handler(event, context):` (async is supported)"
 _BY_NAME = "deploy with `--handler module.function` (spec.runtime.handler)"
 _UNUSUAL = 0x04 | 0x08 | 0x20 | 0x200
 """Flags of a code object: `*args`, `**kwargs` and the two kinds of generators."""
@@ -73,7 +73,9 @@ def load(wanted: str, code: str, as_application: Fit | None = None) -> Handler:
     name, function = _find_function(_import(found, folder), function_name)
     full = f"{found}.{name}"
     if full != wanted:
-        _log.warning("the handler is not the one named", extra={"wanted": wanted, "found": full})
+        _log.warning(
+            "the configured handler was not found; using a fallback", extra={"wanted": wanted, "found": full}
+        )
     if as_application and (application := as_application(full, function)):
         return application
     return Handler(full, function, _takes_context(function, full))
@@ -93,9 +95,8 @@ def _find_module(wanted: str, code: str) -> tuple[str, str | None]:
     names = os.listdir(code) if os.path.isdir(code) else []
     present = sorted(name.removesuffix(".py") for name in names if name.endswith(".py"))
     raise HandlerError(
-        f"no module {' or '.join(dict.fromkeys(candidates))} in the code folder; "
-        f"there is {', '.join(present) or 'no Python file'}: "
-        f"name the file parser.py or {_BY_NAME}"
+        f"no module {' or '.join(dict.fromkeys(candidates))} in the code folder; found "
+        f"{', '.join(present) or 'no Python file'}; name the file parser.py or {_BY_NAME}"
     )
 
 
@@ -120,8 +121,7 @@ def _import(name: str, folder: str | None) -> ModuleType:
         return importlib.import_module(name)
     except SystemExit as error:
         raise HandlerError(
-            f"{name} ended itself with sys.exit({error.code!r}) when it was imported; "
-            f"it seems to be a plain script: {_SHAPES}"
+            f"{name} called sys.exit({error.code!r}) during import; it appears to be a script: {_SHAPES}"
         ) from error
     except Exception as error:  # the parser's own code: whatever it raises is reported
         raise HandlerError(f"{name} cannot be imported: {_import_problem(error)}") from error
@@ -160,7 +160,7 @@ def _import_problem(error: Exception) -> str:
     if isinstance(error, ImportError) and "relative import" in text and (line := frames[-1].line):
         names = line.removeprefix("from").lstrip(" .")
         absolute = names if names.startswith("import ") else f"from {names}"
-        return f"{text}{place}; leave the dots out: `{absolute}`"
+        return f"{text}{place}; use an absolute import: `{absolute}`"
     return f"{text}{place}{place_to_write(error, text)}"
 
 
@@ -177,10 +177,10 @@ def _find_function(module: ModuleType, wanted: str) -> tuple[str, Callable[..., 
     )
     if own:
         raise HandlerError(
-            f"{module.__name__} has none of the functions {', '.join(names)}; it has {', '.join(own)}: "
-            f"name one of them so or {_BY_NAME}"
+            f"{module.__name__} has none of the functions {', '.join(names)}; found {', '.join(own)}; "
+            f"rename one of them, or {_BY_NAME}"
         )
-    raise HandlerError(f"{module.__name__} defines no function; it seems to be a plain script: {_SHAPES}")
+    raise HandlerError(f"{module.__name__} defines no function; it appears to be a script: {_SHAPES}")
 
 
 def _takes_context(function: Callable[..., Any], name: str) -> bool:
@@ -197,12 +197,16 @@ def _takes_context(function: Callable[..., Any], name: str) -> bool:
     try:
         parameters = list(inspect.signature(function).parameters.values())
     except (ValueError, TypeError) as error:
-        raise HandlerError(f"the arguments of {name} cannot be told; wrap it: {_SHAPES}") from error
+        raise HandlerError(
+            f"cannot inspect the signature of {name}; wrap it in a function: {_SHAPES}"
+        ) from error
     required = [
         item.name for item in parameters if item.kind is item.KEYWORD_ONLY and item.default is item.empty
     ]
     if required:
-        raise HandlerError(f"{name} needs the keyword argument {required[0]}, which is not passed: {_SHAPES}")
+        raise HandlerError(
+            f"{name} requires the keyword argument {required[0]}, which is not passed: {_SHAPES}"
+        )
     return _wants_second(
         [item for item in parameters if item.kind not in (item.KEYWORD_ONLY, item.VAR_KEYWORD)], name
     )
@@ -214,7 +218,7 @@ def _wants_second(parameters: "list[inspect.Parameter]", name: str) -> bool:
     needed = sum(item.default is item.empty for item in positional)
     if needed > 2 or not (positional or variadic):
         raise HandlerError(
-            f"{name} takes {needed} arguments; it is called with the event, or event and context: {_SHAPES}"
+            f"{name} takes {needed} arguments; it must accept (event) or (event, context): {_SHAPES}"
         )
     if len(positional) < 2:
         return variadic

@@ -119,7 +119,7 @@ def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> 
     )
     count = len(headers) + 2
     if lines.count("\n") != count or lines.count("\r") != count:
-        raise ValueError("a response header holds a line break")
+        raise ValueError("a response header contains a line break")
     head = f"{lines}\r\n{'' if keep_alive else CLOSE}\r\n".encode("latin-1", "replace")
     return head if head_only else head + body
 
@@ -192,7 +192,7 @@ class RequestReader:
             del self._buffer[:2]
         end = self._buffer.find(b"\r\n\r\n")
         if end > MAX_HEAD_BYTES or (end < 0 and len(self._buffer) > MAX_HEAD_BYTES):
-            raise BadRequest(431, f"the request head is larger than {MAX_HEAD_BYTES} bytes")
+            raise BadRequest(431, f"the request headers exceed {MAX_HEAD_BYTES} bytes")
         if end < 0:
             return None
         line, _, headers = self._buffer[: end + 2].decode("latin-1").partition("\r\n")
@@ -238,7 +238,7 @@ class _ChunkedBody:
         line_end = buffer.find(b"\r\n", self._position, self._position + MAX_CHUNK_LINE_BYTES)
         if line_end < 0:
             if len(buffer) - self._position >= MAX_CHUNK_LINE_BYTES:
-                raise BadRequest(400, "a chunk does not begin with its size in hexadecimal digits")
+                raise BadRequest(400, "a chunk does not start with a hexadecimal size")
             return False
         size = self._size(bytes(buffer[self._position : line_end]))
         if size == 0:
@@ -249,7 +249,7 @@ class _ChunkedBody:
         if len(buffer) < end + 2:
             return False
         if buffer[end : end + 2] != b"\r\n":
-            raise BadRequest(400, "a chunk is longer than its size says")
+            raise BadRequest(400, "a chunk is longer than its declared size")
         self._body += buffer[line_end + 2 : end]
         self._position = end + 2
         return True
@@ -257,7 +257,7 @@ class _ChunkedBody:
     def _size(self, line: bytes) -> int:
         match = _CHUNK_SIZE.fullmatch(line)
         if match is None:
-            raise BadRequest(400, "a chunk does not begin with its size in hexadecimal digits")
+            raise BadRequest(400, "a chunk does not start with a hexadecimal size")
         size = int(match[1], 16)
         if len(self._body) + size > self._max_bytes:
             raise BadRequest(413, f"the body is larger than {self._max_bytes} bytes")
@@ -281,15 +281,15 @@ def _parse_head(line: str, lines: str) -> _Head:
         raise BadRequest(400, "the request line is not `METHOD /path HTTP/1.1`")
     method, target, major, minor = match.groups()
     if major != "1":
-        raise BadRequest(505, f"HTTP/{major}.{minor} is not spoken here, only HTTP/1.1 and HTTP/1.0")
+        raise BadRequest(505, f"HTTP/{major}.{minor} is not supported; use HTTP/1.1 or HTTP/1.0")
     headers = _parse_headers(lines)
     modern = minor != "0"
     if modern and "host" not in headers:
         raise BadRequest(400, "the Host header is missing")
     if " " in headers.get("host", ""):
-        raise BadRequest(400, "the Host header names no host")
+        raise BadRequest(400, "the Host header is invalid")
     if not modern and "transfer-encoding" in headers:
-        raise BadRequest(400, "HTTP/1.0 has no Transfer-Encoding")
+        raise BadRequest(400, "HTTP/1.0 does not support Transfer-Encoding")
     path, _, query = target.partition("?")
     raw_headers = lines if len(headers) < lines.count("\n") else ""
     request = Request(method, path, headers, b"", _keep_alive(headers, modern), query, raw_headers)
@@ -300,13 +300,13 @@ def _parse_headers(lines: str) -> dict[str, str]:
     """Parse header lines, each with its line end."""
     found = _HEADER.findall(lines)
     if len(found) != lines.count("\n"):  # a header begins after a line end and ends with the next one
-        raise BadRequest(400, "a header is not `name: value`")
+        raise BadRequest(400, "a header is not in the form `name: value`")
     headers: dict[str, str] = {}
     for name, value in found:
         name, value = name.lower(), value.strip(" \t")
         if name in headers:
             if name in _SINGLE or name.startswith("ce-"):
-                raise BadRequest(400, f"the header {name} is given twice")
+                raise BadRequest(400, f"the header {name} is duplicated")
             value = headers[name] + ("; " if name == "cookie" else ", ") + value
         headers[name] = value
     return headers
@@ -323,7 +323,7 @@ def _expects_continue(headers: dict[str, str], modern: bool) -> bool:
     if not modern or expectation is None:
         return False
     if expectation.lower() != "100-continue":
-        raise BadRequest(417, "the only expectation that can be met is 100-continue")
+        raise BadRequest(417, "only Expect: 100-continue is supported")
     return True
 
 
@@ -331,14 +331,14 @@ def _body_of(head: Request, max_bytes: int) -> _FixedBody | _ChunkedBody:
     length, encoding = head.headers.get("content-length"), head.headers.get("transfer-encoding")
     if encoding is not None:
         if length is not None:
-            raise BadRequest(400, "Transfer-Encoding and Content-Length are both given")
+            raise BadRequest(400, "Transfer-Encoding and Content-Length are mutually exclusive")
         if encoding.lower() != "chunked":
-            raise BadRequest(501, "the only transfer coding that is understood is chunked")
+            raise BadRequest(501, "only chunked transfer encoding is supported")
         return _ChunkedBody(max_bytes)
     if length is None:
         return _FixedBody(0)
     if not _LENGTH.fullmatch(length):
-        raise BadRequest(400, "Content-Length is no number")
+        raise BadRequest(400, "Content-Length is not a number")
     if int(length) > max_bytes:
         raise BadRequest(413, f"the body is larger than {max_bytes} bytes")
     return _FixedBody(int(length))

@@ -60,7 +60,7 @@ def main(files: str, *pip: str) -> None:
     first, *others = files.split(",")
     file, *groups = first.split("+")
     if others:
-        print(f"{file} says what is installed; {', '.join(others)} do not count", flush=True)  # noqa: T201
+        print(f"installing dependencies from {file}; ignoring {', '.join(others)}", flush=True)  # noqa: T201
     make(VENV)
     if file == ".":
         install_itself(*pip)
@@ -191,7 +191,7 @@ def install_itself(*pip: str) -> None:
         # Unless it failed for want of its build system, which another try may find.
         needed = project_file()["build-system"]["requires"]
         run(VENV, *pip, "--quiet", "--dry-run", "--ignore-installed", *needed)
-        print("the project is no package; its files are used as they are", flush=True)  # noqa: T201
+        print("the project is not an installable package; using its files directly", flush=True)  # noqa: T201
 
 
 if __name__ == "__main__":

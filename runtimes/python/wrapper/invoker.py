@@ -166,7 +166,9 @@ class Invoker:
         """Call the handler in the main thread from now on."""
         with self._lock:
             self._in_main_thread, self._max_concurrency = True, 1
-        _log.warning(f"the handler needs the main thread: one call runs at a time; {_ONE_AT_A_TIME}")
+        _log.warning(
+            f"the handler requires the main thread, so invocations run one at a time; {_ONE_AT_A_TIME}"
+        )
 
     def _enter(self, task: "_Task", is_gone: Callable[[], bool], within_seconds: float) -> Outcome | None:
         """Wait for a free place; return why the handler is not to begin."""

@@ -184,7 +184,7 @@ def log_failure(context: Context, **fields: Any) -> None:
 def log_late_error(call: Context | None, message: str, error: BaseException | None) -> None:
     """Log an error in a thread or task that no code waits for, with the call that started it."""
     token = current.set(call)
-    _log.error("what a call left running has failed", exc_info=error, extra={"what": message})
+    _log.error("a background task of an invocation failed", exc_info=error, extra={"what": message})
     current.reset(token)
 
 

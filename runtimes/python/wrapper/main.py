@@ -58,7 +58,7 @@ def main() -> int:
         _fail(str(error), error)
         return 1 if _may_pass(error.__cause__) else NEVER_STARTS
     except OSError as error:
-        _fail(f"the port cannot be served: {error}", error)
+        _fail(f"cannot listen on the port: {error}", error)
     return 1
 
 
@@ -194,7 +194,7 @@ def _fail(message: str, error: BaseException) -> None:
         logs.configure(Settings(function_name="", function_namespace=""))
     cause = error.__cause__
     if cause is not None:
-        _log.debug("the cause", exc_info=(type(cause), cause, cause.__traceback__))
+        _log.debug("cause of the startup failure", exc_info=(type(cause), cause, cause.__traceback__))
     _log.critical(message)
 
 

@@ -69,5 +69,5 @@ class MainThread:
             finally:
                 ended.release()
         except BaseException as error:  # of a signal's handler, which may come at any moment
-            logs.log_late_error(None, "a handler of a signal", error)
+            logs.log_late_error(None, "a signal handler", error)
         return True

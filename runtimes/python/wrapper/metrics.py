@@ -74,20 +74,22 @@ class Metrics:
         """Return everything in Prometheus' text format or in OpenMetrics."""
         with self._lock:
             page = _Page(self._labels, open_metrics)
-            page.head("invocations_total", "counter", "Handler calls by how they ended.")
+            page.head("invocations_total", "counter", "Handler invocations by outcome.")
             for status, histogram in self._durations.items():
                 page.line("invocations_total", f'status="{status}"', sum(histogram.counts))
             page.head("errors_total", "counter", "Errors by type.")
             for kind, count in self._errors.items():
                 page.line("errors_total", f'error_type="{kind}"', count)
-            page.head("cold_starts_total", "counter", "First calls of an instance.")
+            page.head("cold_starts_total", "counter", "Cold starts (first invocations of an instance).")
             page.line("cold_starts_total", "", min(1, self._started))
-            page.histograms("duration_seconds", "status", self._durations, "How long handler calls took.")
-            page.head("in_flight", "gauge", "Handler calls that are running.")
+            page.histograms(
+                "duration_seconds", "status", self._durations, "Duration of handler invocations in seconds."
+            )
+            page.head("in_flight", "gauge", "Handler invocations in progress.")
             page.line("in_flight", "", self._in_flight)
-            page.head("cold_start_seconds", "gauge", "From the process's birth until it served requests.")
+            page.head("cold_start_seconds", "gauge", "Seconds from process start to readiness.")
             page.line("cold_start_seconds", "", round(self._cold_start_seconds, 4))
-            text = "From the process's birth until it served requests, and until its first call."
+            text = "Seconds from process start to readiness and to the first invocation."
             page.histograms("start_duration_seconds", "until", self._starts, text)
             return page.text()
 

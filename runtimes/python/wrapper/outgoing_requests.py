@@ -118,7 +118,9 @@ class Replayed:
         )
         self._asked.append({**asked, "answered": kept is not None})
         if kept is None:
-            raise ConnectionRefusedError(f"a trial has no answer to {request.method} {place}")
+            raise ConnectionRefusedError(
+                f"the replay test has no recorded response for {request.method} {place}"
+            )
         self._kept.sort(key=lambda one: one is kept)  # who asks again gets the next answer
         said = kept["answer"]
         body = said.encode("utf-8", "replace") if isinstance(said, str) else base64.b64decode(said["base64"])

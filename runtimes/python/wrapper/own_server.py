@@ -50,7 +50,7 @@ def started(settings: Settings) -> Application:
         )
         if why := _silence(process, port):
             cause = ChildProcessError(why)  # with a cause, the next start may work
-            raise HandlerError(f"`{command}` {why}; it has to listen on the port in $PORT") from cause
+            raise HandlerError(f"`{command}` {why}; it must listen on the port in $PORT") from cause
     ending = threading.Event()
     threading.Thread(target=_watch, args=(process, ending), daemon=True).start()
     application = Application(NAME, functools.partial(_pass_on, port), True)
@@ -62,7 +62,7 @@ def _command() -> str:
     with contextlib.suppress(FileNotFoundError), open(NAME, encoding="utf-8-sig") as file:
         if found := re.search(r"(?m)^web:[ \t]*(\S.*)", file.read()):
             return found[1]
-    raise HandlerError("there is no Procfile with a line `web: COMMAND`; add one")
+    raise HandlerError("no start command found; add a Procfile with the line `web: COMMAND`")
 
 
 def _silence(process: "subprocess.Popen[bytes]", port: int) -> str:
@@ -73,14 +73,14 @@ def _silence(process: "subprocess.Popen[bytes]", port: int) -> str:
             return ""
         time.sleep(0.02)
     if process.returncode is None:
-        return f"does not answer after {_LISTEN_SECONDS} s"
-    return f"has ended with the status {process.returncode}"
+        return f"is not responding after {_LISTEN_SECONDS} s"
+    return f"exited with status {process.returncode}"
 
 
 def _watch(process: "subprocess.Popen[bytes]", ending: threading.Event) -> None:
     status = process.wait()
     if not ending.is_set():
-        _log.critical(f"the function's server has ended with the status {status}")
+        _log.critical(f"the function's server exited with status {status}")
         logs.flush()
         os._exit(1)
 

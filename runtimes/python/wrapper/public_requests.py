@@ -35,9 +35,9 @@ class Guard:
     def __init__(self, settings: Settings, environ: Mapping[str, str], *, is_application: bool) -> None:
         self._origins = Origins(settings, environ)
         self._is_web, self._is_application = settings.web, is_application
-        self._tokens = _secrets(environ, "FUNCTION_TOKEN_FROM", _TOKEN, "tokens of 16 characters or more")
+        self._tokens = _secrets(environ, "FUNCTION_TOKEN_FROM", _TOKEN, "tokens of at least 16 characters")
         self._keys = _secrets(
-            environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ and base64 of 18 bytes or more"
+            environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ followed by at least 18 bytes in base64"
         )
         self._admitted = Admission(
             shared_domain=self._origins.shared_domain,
@@ -53,14 +53,16 @@ class Guard:
         is_direct = origin is Origin.INTERNAL and "x-forwarded-for" not in headers
         if self._is_web and not is_direct and head.path.startswith(f"{OWN}/") and head.path != f"{OWN}/":
             # Not 404, which the service would take for the gateway's own response.
-            return problem(403, f"paths below {OWN}/ are the platform's, and not served by the gateway")
+            return problem(
+                403, f"paths under {OWN}/ are reserved for the platform and not served through the gateway"
+            )
         if origin is Origin.INTERNAL:
             return self._admitted
         if not self._is_web and (head.path in HEALTH_PATHS or head.path == "/metrics"):
-            return problem(403, "health and metrics are not served by a public address")
+            return problem(403, "health and metrics endpoints are not available on a public URL")
         is_structured = headers.get("content-type", "").lower().startswith("application/cloudevents")
         if is_structured or any(name.startswith(("ce-", "ce_")) for name in headers):
-            return problem(403, "CloudEvents do not come by a public address; send them to the platform")
+            return problem(403, "CloudEvents are not accepted on a public URL; send them to the platform")
         if ORIGINAL_HOST in headers:  # the application must not see the cluster-local host either
             headers["host"] = headers[ORIGINAL_HOST]
         return self._authenticate(head)
@@ -79,8 +81,10 @@ class Guard:
 
     def _unauthorized(self) -> Response:
         if self._tokens:
-            return problem(401, "send a valid token, as `Authorization: Bearer`", "WWW-Authenticate: Bearer")
-        return problem(401, "sign the request as Standard Webhooks do, at most 5 minutes before")
+            return problem(
+                401, "send a valid token in the `Authorization: Bearer` header", "WWW-Authenticate: Bearer"
+            )
+        return problem(401, "send a valid Standard Webhooks signature that is at most 5 minutes old")
 
     def _has_token(self, headers: Mapping[str, str]) -> bool:
         scheme, _, token = headers.get("authorization", "").partition(" ")
@@ -144,5 +148,7 @@ def _secrets(environ: Mapping[str, str], setting: str, form: re.Pattern[str], al
     name = environ.get(setting)
     found = environ.get(name, "").split() if name else []
     if name and not (found and all(map(form.fullmatch, found))):
-        raise HandlerError(f"{name} cannot guard the public address; allowed: {allowed}, parted by spaces")
+        raise HandlerError(
+            f"{name} is not a valid secret for the public URL; expected {allowed}, separated by spaces"
+        )
     return found

@@ -19,7 +19,7 @@ def filter_headers(headers: list[tuple[str, str]], admission: Admission) -> list
         return headers
     kept = [each for each in headers if each[0] != "set-cookie" or not _is_shared(each[1], domain)]
     if len(kept) < len(headers):
-        _log.warning("a cookie for the domain of all functions was dropped; remove its Domain attribute")
+        _log.warning("dropped a cookie for the domain that all functions share; remove its Domain attribute")
     return kept
 
 

@@ -21,8 +21,8 @@ def to_json(value: Any) -> str:
         return _encode(value)
     except (TypeError, ValueError, RecursionError) as error:
         raise ResultNotJson(
-            f"the handler's result is not JSON: {error}{_place(value)}; "
-            "return dicts with text keys, lists, texts, finite numbers, booleans and None"
+            f"the handler's result is not JSON-serializable: {error}{_place(value)}; return dicts with "
+            "string keys, lists, strings, finite numbers, booleans and None"
         ) from error
 
 
@@ -54,7 +54,7 @@ def _text_of(value: object) -> str:
         return str(value.isoformat())  # type: ignore[attr-defined]
     if ("uuid", "UUID") in kinds:
         return str(value)
-    raise TypeError(f"it holds a {type(value).__qualname__}")
+    raise TypeError(f"it contains a {type(value).__qualname__}")
 
 
 _TIMES = {("datetime", "date"), ("datetime", "time")}

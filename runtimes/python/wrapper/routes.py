@@ -92,17 +92,17 @@ class App:
             if web and path != "/favicon.ico" and not path.startswith(f"{OWN}/"):
                 return web(self, request, connection)
             if path == "/":
-                return problem(405, f"{request.method} / is not served; POST an event", "Allow: POST")
-            return problem(404, "this path is not served")
+                return problem(405, f"{request.method} / is not allowed; POST an event", "Allow: POST")
+            return problem(404, "path not found")
         if request.method not in ("GET", "HEAD"):
-            return problem(405, f"{request.method} {request.path} is not served", "Allow: GET, HEAD")
+            return problem(405, f"{request.method} {request.path} is not allowed", "Allow: GET, HEAD")
         if request.path == "/metrics":
             return self._metrics(request)
         return self._health()
 
     def _fail(self) -> None:
         self.stuck, self.accepting = True, False
-        _log.error("a handler did not end in time and cannot be stopped; the instance ends to be replaced")
+        _log.error("a handler timed out and cannot be stopped; exiting so that the instance is replaced")
         self._on_stuck()
 
     def _metrics(self, request: Request) -> Response:

@@ -232,11 +232,11 @@ class Server:
         try:
             self._converse(connection)
         except BadRequest as error:
-            _log.info("a request was refused", extra={"status": error.status, "error": error.message})
+            _log.info("a request was rejected", extra={"status": error.status, "error": error.message})
             headers = ("Content-Type: text/plain; charset=utf-8",)
             self._refuse(sock, Response(error.status, headers, f"{error.message}\n".encode()))
         except OSError as error:
-            _log.debug("a connection ended early", extra={"error": str(error)})
+            _log.debug("a connection closed early", extra={"error": str(error)})
         finally:
             self._forget(connection)
             sock.close()

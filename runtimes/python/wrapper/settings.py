@@ -85,7 +85,9 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         report_refused=reader.flag("REPORT_REFUSED"),
     )
     if settings.web and settings.durable != "false":
-        reader.problems.append("a durable function answers no requests; take spec.durable or spec.http away")
+        reader.problems.append(
+            "a durable function cannot serve HTTP requests; remove spec.durable or spec.http"
+        )
     if reader.problems:
         raise InvalidSettings("; ".join(reader.problems))
     return settings
@@ -105,7 +107,7 @@ class _Reader:
     def required(self, *names: str) -> str:
         value = next((self._environ[name] for name in names if self._environ.get(name)), "")
         if not value:
-            self.problems.append(f"{names[0]} is not set; the platform sets it to the function's own")
+            self.problems.append(f"{names[0]} is not set; the platform sets it when it deploys the function")
         return value
 
     def integer(self, name: str, default: int, low: int, high: int) -> int:
@@ -118,13 +120,13 @@ class _Reader:
         value = float(text) if _NUMBER.fullmatch(text) else -math.inf
         if low <= value <= high and (value.is_integer() or not whole):
             return value
-        self.problems.append(f"{name} is {text!r}; a number from {low} to {high} is allowed")
+        self.problems.append(f"{name} is {text!r}; expected a number from {low} to {high}")
         return default
 
     def choice(self, name: str, default: str, *others: str) -> str:
         text = self._environ.get(name) or default
         if text not in (default, *others):
-            self.problems.append(f"{name} is {text!r}; allowed are {', '.join((default, *others))}")
+            self.problems.append(f"{name} is {text!r}; allowed values: {', '.join((default, *others))}")
         return text
 
     def flag(self, name: str) -> bool:
@@ -134,5 +136,5 @@ class _Reader:
         text = (self._environ.get(name) or default).lower()
         value = _LEVEL_ALIASES.get(text, text)
         if value not in LOG_LEVELS:
-            self.problems.append(f"{name} is {text!r}; allowed are {', '.join(LOG_LEVELS)}")
+            self.problems.append(f"{name} is {text!r}; allowed values: {', '.join(LOG_LEVELS)}")
         return value

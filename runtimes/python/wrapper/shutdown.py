@@ -38,7 +38,7 @@ def finish(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds:
     latest = time.monotonic() + drain_seconds
     drained = server.drain(drain_seconds)
     if not drained:
-        _log.error("requests were still in flight at the end of the drain time")
+        _log.error("requests were still in flight when the drain timeout expired")
     app.end(latest - time.monotonic())
     if app.kept:
         app.kept.flush()
@@ -63,7 +63,7 @@ def hand_on(number: int, handler: Any) -> None:
     except SystemExit:  # what most of them end with
         return
     except Exception:
-        _log.exception("the function's own handler of the signal has failed")
+        _log.exception("the function's signal handler failed")
 
 
 def end(status: int) -> NoReturn:

@@ -159,7 +159,7 @@ class Tracer:
             self._failing = False
         except Exception as error:  # calls go on, and the next spans are tried
             if not self._failing:
-                _log.warning("spans are lost", extra={"endpoint": self._url, "error": str(error)})
+                _log.warning("spans were dropped", extra={"endpoint": self._url, "error": str(error)})
             self._failing = True
 
     def _post(self, body: bytes) -> None:
@@ -172,7 +172,7 @@ class Tracer:
             connection.request("POST", url.path or "/", body, self._headers)
             status = connection.getresponse().status
             if status >= 300:
-                raise OSError(f"the collector answered {status}")
+                raise OSError(f"the collector returned {status}")
         finally:
             connection.close()
 
@@ -183,7 +183,7 @@ def create(environ: Mapping[str, str], settings: Settings) -> Tracer | None:
     url = url or f"{environ.get('OTEL_EXPORTER_OTLP_ENDPOINT', '').rstrip('/')}/v1/traces"
     if _of_traces(environ, "PROTOCOL") == "grpc" or not url.startswith(("http://", "https://")):
         _log.warning(
-            "no spans are sent: OTLP over HTTP and an http(s) URL are needed", extra={"endpoint": url}
+            "span export is disabled: it requires OTLP over HTTP and an http(s) URL", extra={"endpoint": url}
         )
         return None
     return Tracer(

@@ -41,7 +41,7 @@ class WebApp(App):
             if self._lifespan:
                 self.invoker.wait_for(self._lifespan.begin())
         except RuntimeError as error:
-            raise HandlerError(f"the start of {self.handler.name} has failed: {error}") from error
+            raise HandlerError(f"{self.handler.name} failed to start: {error}") from error
 
     def end(self, seconds: float) -> None:
         """See App."""
@@ -52,7 +52,7 @@ class WebApp(App):
                 self.invoker.wait_for(self._lifespan.end(), seconds)
         except (RuntimeError, TimeoutError) as error:
             _log.error(
-                "the application has not ended well", extra={"error": str(error) or "it took too long"}
+                "the application did not shut down cleanly", extra={"error": str(error) or "timed out"}
             )
 
     def __call__(self, request: Request, connection: Connection) -> Response | None:
@@ -98,7 +98,7 @@ def _conclude(app: App, context: Context, exchange: Connected, outcome: Outcome)
     else:
         rest, status = SENT if exchange.ended and not exchange.broken else None, exchange.status or _GONE
     if not failure and status >= 500:
-        failure = call_failures.bad_answer(f"the answer has the status {status}")
+        failure = call_failures.bad_answer(f"the response has status {status}")
         outcome = outcome._replace(failure=failure)
     app.count(context, outcome)
     log_outcome(context, outcome, {"method": request.method, "path": request.path, "status": status})
@@ -116,5 +116,5 @@ def _is_event(request: Request) -> bool:
 def _refusal(failure: Failure, context: Context) -> Response:
     """Return the answer to a failed request. Its error may tell what callers must not know."""
     status = failure.status if failure.status in (503, 504) else 500
-    message = f"{failure.code}; the function's log has the reason under {context.correlation_id}"
+    message = f"{failure.code}; for details, search the function's log for {context.correlation_id}"
     return problem(status, message, *(("Retry-After: 1",) if status == 503 else ()))
