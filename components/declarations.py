@@ -58,9 +58,9 @@ def kubernetes_resource(
     delete_before_replace: bool | None = None,
 ) -> Resource:
     """Return a Kubernetes object as data."""
-    assert manifest["kind"] != "Secret", "plain data would be in the state in the clear"
+    assert manifest["kind"] != "Secret", "a Secret declared as plain data would be stored unencrypted"
     known = IMMUTABLE.get(kind_of(manifest))
-    assert not (known and known.loss), "the refusal of a change is a hook, which needs a program"
+    assert not (known and known.loss), "rejecting a change requires a hook, which requires a program"
     return Resource(
         type=type_token(manifest["apiVersion"], manifest["kind"]),
         name=name,

@@ -20,7 +20,7 @@ _TOPOLOGY: Final = "rabbitmq/messaging-topology-operator, internal/webhook/v1bet
 _CLUSTER: Final = "rabbitmq/cluster-operator, internal/resource"
 
 _REFERENCE: Final = "spec.rabbitmqClusterReference"
-_MISSED: Final = "events that are published before there is a new one are lost"
+_MISSED: Final = "events published during the replacement would be lost"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,14 +41,14 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
     "eventing.knative.dev/v1:Broker": Immutable(
         fields=("spec",),
         source=f"{_BROKER}/broker_validation.go",
-        loss="a new one has new queues, without the events that wait in the old ones",
+        loss="a replacement would have new queues and lose all queued events",
         # `deadLetterSink` is not ignored: users set it, so its change must be refused with a message.
         kept=tuple(f"spec.delivery.{key}" for key in ("backoffDelay", "backoffPolicy", "retry", "timeout")),
     ),
     "eventing.knative.dev/v1alpha1:RabbitmqBrokerConfig": Immutable(
         fields=("spec",),
         source=f"{_BROKER}/rabbitmq_validation.go",
-        loss="its Broker's queues, and the events that wait in them, are in the RabbitMQ that it names",
+        loss="it refers to the RabbitMQ cluster that stores the Broker's queues and queued events",
     ),
     # No data is lost: the filter of a Trigger follows from its name.
     "eventing.knative.dev/v1:Trigger": Immutable(
@@ -82,7 +82,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
             "spec.arguments",
         ),
         source=f"{_TOPOLOGY}/queue_webhook.go",
-        loss="the events that wait in it go with it",
+        loss="replacing it would delete its queued events",
     ),
     "rabbitmq.com/v1beta1:Binding": Immutable(
         fields=("spec",), source=f"{_TOPOLOGY}/binding_webhook.go", loss=_MISSED
@@ -99,7 +99,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
     "rabbitmq.com/v1beta1:RabbitmqCluster": Immutable(
         fields=("spec.persistence.storageClassName",),
         source=f"{_CLUSTER}/statefulset.go",
-        loss="a new one has new volumes, without the events that wait on the old ones",
+        loss="a replacement would have new volumes and lose all queued events",
     ),
 }
 """By apiVersion and kind."""
@@ -169,6 +169,6 @@ def _is_list(value: Any) -> bool:
 
 def _refusal(kind: str, id: str, changed: list[str], known: Immutable) -> str:
     return (
-        f"{', '.join(changed)} of {kind} {id} cannot change in place ({known.source}), and {known.loss}: "
-        f"undo the change, or see {_GUIDE}"
+        f"{', '.join(changed)} of {kind} {id} cannot change in place ({known.source}), and {known.loss}; "
+        f"revert the change, or see {_GUIDE}"
     )

@@ -37,38 +37,44 @@ class Platform(BaseComponent):
     """
 
     namespace: pulumi.Output[str]
+    """Namespace of the platform and its functions."""
     broker_name: pulumi.Output[str]
-    """Name of the Broker. Empty: none."""
+    """Name of the Broker. Empty with `eventingDelivery: amqp`."""
     broker_url: pulumi.Output[str]
-    """URL for events inside the cluster."""
+    """URL to which clients inside the cluster send events."""
     dead_letter_sink: pulumi.Output[str]
-    """URL for undeliverable events."""
+    """URL that receives undeliverable events."""
     amqp_host: pulumi.Output[str]
-    """Host name of RabbitMQ's Service. Empty in `local`."""
+    """Host name of the RabbitMQ Service. Empty in `local`."""
     amqp_publisher_secret: pulumi.Output[str]
-    """Secret with the credentials of publishers to RabbitMQ's exchange `cloud-events`. Empty in `local`."""
+    """Secret with the credentials for publishing to the RabbitMQ exchange `cloud-events`.
+
+    Empty in `local`.
+    """
     build_account: pulumi.Output[str]
     """Service account of build pods."""
     service_account: pulumi.Output[str]
+    """Service account of the control plane."""
     webhook_paths: pulumi.Output[Mapping[str, str]]
-    """Secret paths of Flux's Receivers, by Receiver. Empty if Flux gets no events."""
+    """Secret webhook path of each Flux Receiver. Empty if Flux receives no events."""
     gitops_role_arn: pulumi.Output[str]
-    """IAM role for Flux's image reflector. Empty: none."""
+    """IAM role for Flux's image reflector. Empty if the stack creates none."""
     source_bucket: pulumi.Output[str]
-    """Bucket of parsers' code."""
+    """Bucket for the source code of functions."""
     context_bucket: pulumi.Output[str]
+    """Bucket for build contexts."""
     state_url: pulumi.Output[str]
-    """URL of functions' stacks."""
+    """URL of the state backend that stores the stacks of functions."""
     registry: pulumi.Output[str]
     """Host and port of the registry."""
     repository: pulumi.Output[str]
-    """Repository of functions' images in it."""
+    """Repository for function images."""
     cache_repository: pulumi.Output[str]
-    """Repository of cached image layers."""
+    """Repository for cached build layers."""
     service_repository: pulumi.Output[str]
-    """Repository of the platform's own image in it."""
+    """Repository for the platform's own image."""
     base_images: pulumi.Output[str]
-    """Prefix of base images that ECR caches. Empty: they come from their own registry."""
+    """Name prefix of the base images that ECR caches. Empty if `registryUpstream` is not set."""
 
     def __init__(self, name: str, args: PlatformSettings, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Platform", name, opts)
@@ -142,9 +148,9 @@ class Platform(BaseComponent):
         given = {"serviceRoleArn": args.access.service_role_arn, "buildRoleArn": args.access.build_role_arn}
         if not places.is_empty and (missing := [key for key, arn in given.items() if not arn]):
             pulumi.log.warn(
-                "pods have no permissions in AWS: set awsOidcProviderArn or awsOidcIssuerUrl to create roles,"
-                f" or {' and '.join(missing)} to roles that were made elsewhere;"
-                " with EKS Pod Identity associate roles with the accounts, and nothing is missing",
+                "pods have no AWS permissions; set awsOidcProviderArn or awsOidcIssuerUrl to create IAM "
+                f"roles, or set {' and '.join(missing)} to existing roles; ignore this warning if you "
+                "associate roles with the service accounts through EKS Pod Identity",
                 self,
             )
         return RoleArns(service=args.access.service_role_arn, build=args.access.build_role_arn)
@@ -156,8 +162,8 @@ def _require_sdk(args: PlatformSettings) -> None:
         return
     raise SettingsError(
         [
-            f"storageProvider is {args.storage.provider!r} and registryProvider {args.registry.provider!r},"
-            " and pulumi-aws is not installed: run `make aws`, or set them to"
-            f" {S3_COMPATIBLE} and {OCI}"
+            f"storageProvider is {args.storage.provider!r} and registryProvider is "
+            f"{args.registry.provider!r}, but pulumi-aws is not installed; run `make aws`, or set them to "
+            f"{S3_COMPATIBLE} and {OCI}"
         ]
     )

@@ -67,5 +67,7 @@ async def _until_mounted(args: pulumi.ResourceHookArgs) -> None:
     """Let an update end when the service knows new tokens and keys."""
     old, new = (annotation(inputs, _MOUNTED) for inputs in (args.old_inputs, args.new_inputs))
     if old and old != new:
-        pulumi.log.info(f"waiting {_MOUNTED_SECONDS:.0f} s, until the service knows the new tokens and keys")
+        pulumi.log.info(
+            f"waiting {_MOUNTED_SECONDS:.0f} s for the control plane to load the new tokens and keys"
+        )
         await asyncio.sleep(_MOUNTED_SECONDS)

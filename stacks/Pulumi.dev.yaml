@@ -1,5 +1,5 @@
-# Before the first `up` set your AWS account, by taking the `#` off both lines. Without AWS set registryAddress and
-# storageEndpoint instead: stacks/README.md.
+# Before the first `up`, uncomment the two lines below and enter your AWS account ID. To run without AWS, set
+# registryAddress and storageEndpoint instead. See docs/reference/stack-keys.md.
 config:
   knative-lambda:environment: dev
   # knative-lambda:awsAccountId: "123456789012"

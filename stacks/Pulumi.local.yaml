@@ -1,4 +1,4 @@
-# The local platform. Addresses and storage keys are loopback's and are passed by `make run`.
+# The local platform. `make run` supplies the loopback addresses and the storage credentials.
 config:
   knative-lambda:environment: local
-  knative-lambda:functionSharedSources: "*" # one person's platform
+  knative-lambda:functionSharedSources: "*" # the local platform has a single user

@@ -1,12 +1,12 @@
-# Prometheus, Alertmanager and Grafana where there are none: docs/operations.md, "Without Prometheus". These are values of
-# their makers' chart, kube-prometheus-stack.
+# Helm values for the kube-prometheus-stack chart. Use them to install Prometheus, Alertmanager and Grafana in a cluster
+# that has no monitoring. See docs/operations.md.
 prometheus:
   prometheusSpec:
-    # Monitors and rules need no label of the chart's release.
+    # Select monitors and rules even if they lack the chart's release label.
     serviceMonitorSelectorNilUsesHelmValues: false
     podMonitorSelectorNilUsesHelmValues: false
     ruleSelectorNilUsesHelmValues: false
-    retention: 30d # as long as the objectives look back
+    retention: 30d # the period of the service level objectives
     retentionSize: 18GB
     storageSpec:
       volumeClaimTemplate:
@@ -18,12 +18,12 @@ grafana:
     dashboards:
       folderAnnotation: grafana_folder
       provider: {foldersFromFilesStructure: true}
-# Kubernetes mostly keeps their metrics to itself, and alerts would say that they are down.
+# Most clusters do not expose the metrics of these components, so alerts would report them as down.
 kubeControllerManager: {enabled: false}
 kubeScheduler: {enabled: false}
 kubeEtcd: {enabled: false}
 kubeProxy: {enabled: false}
-# Alertmanager tells nobody before this names somebody: prometheus.io/docs/alerting/latest/configuration
+# Alertmanager sends no notifications until you configure a receiver: prometheus.io/docs/alerting/latest/configuration
 # alertmanager:
 #   config:
 #     receivers: [{name: "null"}, {name: team, slack_configs: [{api_url: "https://...", channel: "#alerts"}]}]

@@ -1,4 +1,4 @@
-# Registry and storage for Pulumi.try.yaml, on a cluster of one node: kubectl apply -f stacks/try.yaml
+# Registry and object storage for Pulumi.try.yaml on a single-node cluster: kubectl apply -f stacks/try.yaml
 apiVersion: v1
 kind: Namespace
 metadata: {name: knative-lambda-stores}
@@ -14,7 +14,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: registry, namespace: knative-lambda-stores}
 spec:
-  strategy: {type: Recreate} # two pods cannot have the node's port
+  strategy: {type: Recreate} # two pods cannot bind the same host port
   selector: {matchLabels: {app: registry}}
   template:
     metadata: {labels: {app: registry}}
@@ -51,8 +51,8 @@ spec:
       automountServiceAccountToken: false
       containers:
         - name: storage
-          image: ghcr.io/versity/versitygw:v1.8.0 # earlier ones let two writers create the same object
-          # A folder is a bucket.
+          image: ghcr.io/versity/versitygw:v1.8.0 # earlier versions let two writers create the same object
+          # Each directory is a bucket.
           command:
             - sh
             - -ec
@@ -64,7 +64,7 @@ spec:
             - {name: VGW_PORT, value: ":7070"}
             - {name: VGW_REGION, value: us-east-1}
             - {name: ROOT_ACCESS_KEY, value: try}
-            - {name: ROOT_SECRET_KEY, value: trying} # reached from inside the cluster only
+            - {name: ROOT_SECRET_KEY, value: trying} # the storage is only reachable inside the cluster
           ports: [{containerPort: 7070}]
           readinessProbe: {tcpSocket: {port: 7070}}
           resources: {requests: {cpu: 10m, memory: 64Mi}, limits: {memory: 512Mi}}

@@ -69,14 +69,14 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
         source += f' && s.serviceAccountToken.?audience.orValue("") != {json.dumps(audience)}'
     rules = [
         *_pod_rules(registries, exempt='c.name == "queue-proxy"'),
-        _capability_rule("false", "no capability"),
+        _capability_rule("false", "no capabilities may be added"),
         _root_rule("false", "runAsNonRoot: true and a runAsUser other than 0"),
         Rule(
             name="tokenVolumes",
             offenders=_lists(_VOLUMES, f"v.?projected.sources.orValue([]).exists(s, {source})", "v.name"),
-            problem="volumes with a service account's token",
-            remedy="a function has no access to the API; remove the serviceAccountToken source, or set the"
-            " stack's key mesh to the service mesh that adds it",
+            problem="volumes with a service account token",
+            remedy="functions may not access the Kubernetes API; remove the serviceAccountToken source, "
+            "or set the stack key mesh to the service mesh that injects it",
         ),
     ]
     return _policy(name, _pods("function", "trial"), rules)
@@ -94,16 +94,16 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
         *_pod_rules(registries),
         _capability_rule(
             f"{executor} && a in {_texts(EXECUTOR_CAPABILITIES)}",
-            f"the container {EXECUTOR} may add {listed}, any other nothing",
+            f"only the container {EXECUTOR} may add capabilities, and only {listed}",
         ),
         _root_rule(
-            executor, f"runAsNonRoot: true and a runAsUser other than 0 in all containers but {EXECUTOR}"
+            executor, f"runAsNonRoot: true and a runAsUser other than 0 in all containers except {EXECUTOR}"
         ),
         Rule(
             name="accounts",
             offenders=f'[{account}].filter(a, a != "{BUILD_ACCOUNT}")',
             problem="service account",
-            remedy=f"a build runs as {BUILD_ACCOUNT}; set serviceAccountName to it",
+            remedy=f"builds must set serviceAccountName to {BUILD_ACCOUNT}",
         ),
     ]
     return _policy(name, _pods("build"), rules)
@@ -124,8 +124,8 @@ def label_policy(name: str, namespace: str) -> Manifest:
         name="labels",
         offenders=f"[{label}].filter(l, !(l in ({wanted})))",
         problem=f"pods labelled {_COMPONENT}",
-        remedy=f"{SERVICE_ACCOUNT} makes Jobs labelled build, function or trial, and Knative Services"
-        " labelled function; set the label in the pod template",
+        remedy=f"{SERVICE_ACCOUNT} may only create Jobs labelled build, function or trial, and Knative "
+        "Services labelled function; set the label in the pod template",
     )
     return _policy(name, target, [rule])
 
@@ -182,45 +182,45 @@ def _pod_rules(registries: Iterable[str], exempt: str = "false") -> list[Rule]:
         Rule(
             name="hostNamespaces",
             offenders=" + ".join(f'(object.spec.?{key}.orValue(false) ? ["{key}"] : [])' for key in of_node),
-            problem="namespaces of the node",
-            remedy="none are allowed; remove these fields from the pod's spec",
+            problem="host namespaces",
+            remedy="host namespaces are not allowed; remove these fields from the pod spec",
         ),
         Rule(
             name="hostPaths",
             offenders=_lists(_VOLUMES, "has(v.hostPath)", 'v.name + "=" + v.hostPath.path'),
-            problem="directories of the node",
-            remedy="no hostPath volume is allowed; use an emptyDir",
+            problem="hostPath volumes",
+            remedy="hostPath volumes are not allowed; use an emptyDir",
         ),
         Rule(
             name="images",
             offenders=_containers(foreign, 'c.name + "=" + c.image'),
-            problem="images of foreign registries",
-            remedy=f"allowed are {', '.join(known)}; push the image there, or add its registry to"
-            " allowedRegistries in the stack's configuration",
+            problem="images from disallowed registries",
+            remedy=f"allowed registries: {', '.join(known)}; push the image to one of them, or add its "
+            "registry to the stack key allowedRegistries",
         ),
         Rule(
             name="unlimited",
             offenders=_containers(unlimited, "c.name"),
             problem="containers without limits",
-            remedy="every container needs resources.limits of cpu and memory; set both",
+            remedy="every container must set resources.limits for cpu and memory",
         ),
         Rule(
             name="privileged",
             offenders=_containers("c.?securityContext.?privileged.orValue(false)", "c.name"),
             problem="privileged containers",
-            remedy="none are allowed; remove securityContext.privileged",
+            remedy="privileged containers are not allowed; remove securityContext.privileged",
         ),
         Rule(
             name="escalating",
             offenders=_containers("c.?securityContext.?allowPrivilegeEscalation.orValue(true)", "c.name"),
-            problem="containers that may gain privileges",
+            problem="containers that allow privilege escalation",
             remedy="set securityContext.allowPrivilegeEscalation to false",
         ),
         Rule(
             name="automounted",
             offenders='object.spec.?automountServiceAccountToken.orValue(true) ? ["true"] : []',
             problem="automountServiceAccountToken",
-            remedy="no token may be mounted by default; set it to false in the pod's spec",
+            remedy="tokens may not be mounted automatically; set it to false in the pod spec",
         ),
     ]
 
@@ -235,7 +235,7 @@ def _capability_rule(allowed: str, remedy: str) -> Rule:
             f'c.name + "=" + {added}.filter(a, !({allowed})).join("+")',
         ),
         problem="added capabilities",
-        remedy=f"{remedy}; remove the others from securityContext.capabilities.add",
+        remedy=f"{remedy}; remove the disallowed ones from securityContext.capabilities.add",
     )
 
 

@@ -20,9 +20,8 @@ REFRESH: Final = "1h0m0s"
 """Refresh interval (contract, section 7), in the operator's canonical form."""
 
 _ONLY_IN_URLS: Final = (
-    """{{ if not (regexMatch "^[A-Za-z0-9._:~!$&'()*+,;=@-]+$" .password) }}"""
-    """{{ fail "eventing-rabbitmq puts this password into a URL: use letters, digits and -._~ alone" }}"""
-    "{{ end }}"
+    '{{ if not (regexMatch "^[A-Za-z0-9._:~!$&\'()*+,;=@-]+$" .password) }}{{ fail "eventing-rabbitmq '
+    'puts this password into a URL: use only letters, digits and -._~" }}{{ end }}'
 )
 """Rejects passwords that break eventing-rabbitmq's URL. The error is on the ExternalSecret.
 The password cannot be escaped here: RabbitMQ's operator creates the user from the same Secret.

@@ -58,8 +58,8 @@ def flux_resource(text: str) -> FluxResource:
     kind, *rest = text.split("/")
     if kind not in KINDS or len(rest) not in (1, 2) or not all(map(_NAME.fullmatch, rest)):
         raise ValueError(
-            f"{text!r} is not a resource of Flux: give Kind/name or Kind/namespace/name,"
-            f" several separated by commas; the kinds are {', '.join(KINDS)}"
+            f"{text!r} is not a Flux resource; use a comma-separated list of Kind/name or "
+            f"Kind/namespace/name; allowed kinds: {', '.join(KINDS)}"
         )
     return FluxResource(kind=kind, name=rest[-1], namespace=rest[0] if len(rest) == 2 else "")
 

@@ -62,13 +62,17 @@ def behind(connection: Connection, service: Manifest | None) -> dict[str, Any]:
     Raises NoPods.
     """
     spec, (namespace, name) = service or {}, connection.service or ("", "")
-    what = f"functionConnections: {connection.name} leads to the Service {name} in the namespace {namespace}"
+    what = f"functionConnections: {connection.name} refers to the Service {name} in the namespace {namespace}"
     if not spec.get("selector"):
         raise NoPods(
-            f"{what}, which selects no pods: give the network of its addresses, such as 10.0.0.5/32:5432"
+            f"{what}, which selects no pods; specify the CIDR range of its addresses instead, such as "
+            "10.0.0.5/32:5432"
         )
     ports = {int(each["port"]): each.get("targetPort", each["port"]) for each in spec.get("ports") or ()}
     if connection.port not in ports:
-        raise NoPods(f"{what} on port {connection.port}, which has only {', '.join(map(str, ports))}")
+        raise NoPods(
+            f"{what} on port {connection.port}, but the Service only has the ports "
+            f"{', '.join(map(str, ports))}"
+        )
     target = ports[connection.port]
     return {"labels": spec["selector"], "port": int(target) if isinstance(target, float) else target}

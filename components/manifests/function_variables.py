@@ -60,5 +60,5 @@ RESERVED_IF_DURABLE: Final = RESERVED | {each.name for each in fields(OwnOfDurab
 
 def refusal(name: str) -> str:
     """Return why a specification cannot have a name, and what to do."""
-    remedy = f"choose another name, or leave it out (deploy with `--unset {name}`)"
-    return f"{name} is the platform's own; {remedy}"
+    remedy = f"choose another name, or remove the variable (deploy with `--unset {name}`)"
+    return f"{name} is reserved by the platform; {remedy}"

@@ -10,7 +10,7 @@ VARIABLE: Final = "KNATIVE_LAMBDA_CALLS"
 MASKED: Final = "masked"
 """What stands for a masked text, and for the value of a Secret."""
 MAX_MASKS: Final = 50
-MASKS_ALLOWED: Final = f"up to {MAX_MASKS} names of fields, such as mail, without dots or spaces"
+MASKS_ALLOWED: Final = f"up to {MAX_MASKS} field names, such as email, without dots or spaces"
 
 _NAME: Final = re.compile(r"[\w$@-]{1,64}")
 
@@ -43,7 +43,7 @@ class Keeping:
 def masks(names: object) -> tuple[str, ...]:
     """Return a list of names as `Keeping` has it. Raises ValueError."""
     if not isinstance(names, list) or len(names) > MAX_MASKS or not all(map(_is_name, names)):
-        raise ValueError(f"give {MASKS_ALLOWED}")
+        raise ValueError(f"expected {MASKS_ALLOWED}")
     return tuple(sorted({name.lower() for name in names}))
 
 

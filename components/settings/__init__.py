@@ -5,7 +5,8 @@
   fields      declares the options of a group: keys, variables, allowed values and defaults (pure)
   values      parses the text of one value (pure)
 
-The other modules hold the groups of keys. stacks/README.md describes every key for users.
+The other modules hold the groups of keys. docs/reference/stack-keys.md is generated from the
+docstrings of their fields.
 """
 
 import importlib

@@ -80,14 +80,14 @@ def parse(text: str) -> tuple[Rule, ...]:
     try:
         found = json.loads(text)
     except ValueError as error:
-        raise InvalidRules([f"it is not valid JSON ({error}); give a list of rules"]) from None
+        raise InvalidRules([f"invalid JSON ({error}); expected a list of rules"]) from None
     if not isinstance(found, list) or not 0 < len(found) <= MAX_RULES:
-        raise InvalidRules([f"give a JSON list of 1 to {MAX_RULES} rules, or leave it out"])
+        raise InvalidRules([f"expected a JSON list of 1 to {MAX_RULES} rules"])
     problems: list[str] = []
     rules = [_rule(f"rule {number}", item, problems) for number, item in enumerate(found, 1)]
     names = [rule.name for rule in rules if rule.name]
     twice = sorted({name for name in names if names.count(name) > 1})
-    problems += [f"{name!r} is the name of several rules; give each a different name" for name in twice]
+    problems += [f"{name!r} is used by several rules; rule names must be unique" for name in twice]
     if problems:
         raise InvalidRules(problems)
     return tuple(rules)
@@ -95,15 +95,17 @@ def parse(text: str) -> tuple[Rule, ...]:
 
 def _rule(place: str, item: Any, problems: list[str]) -> Rule:
     if not isinstance(item, dict):
-        problems.append(f'{place}: give an object such as {{"name": "...", "when": {{...}}}}')
+        problems.append(f'{place}: expected an object such as {{"name": "...", "when": {{...}}}}')
         return Rule(name="")
     _refuse_others(place, item, ("name", "when"), problems)
     name, when = item.get("name"), item.get("when")
     if not isinstance(name, str) or not _NAME.fullmatch(name):
-        problems.append(f"{place}: name is {name!r}: give 1 to 63 lower-case letters, digits, inner hyphens")
+        problems.append(
+            f"{place}: name is {name!r}: expected 1 to 63 lowercase letters, digits and inner hyphens"
+        )
         name = ""
     if not isinstance(when, dict) or not when:
-        problems.append(f"{place}: when is {when!r}: give one or several of {', '.join(_CONDITIONS)}")
+        problems.append(f"{place}: when is {when!r}: expected one or more of {', '.join(_CONDITIONS)}")
         return Rule(name=name)
     _refuse_others(place, when, tuple(_CONDITIONS), problems)
     found: dict[str, Any] = {}
@@ -111,7 +113,7 @@ def _rule(place: str, item: Any, problems: list[str]) -> Rule:
         if key in when and condition.accepts(when[key]):
             found[condition.field] = condition.value(when[key])
         elif key in when:
-            problems.append(f"{place}: {key} is {when[key]!r}: give {condition.allowed}")
+            problems.append(f"{place}: {key} is {when[key]!r}: expected {condition.allowed}")
     return Rule(name=name, **found)
 
 
@@ -119,7 +121,7 @@ def _refuse_others(
     place: str, item: Mapping[str, Any], allowed: tuple[str, ...], problems: list[str]
 ) -> None:
     problems += [
-        f"{place}: {key!r} means nothing; allowed: {', '.join(allowed)}" for key in item if key not in allowed
+        f"{place}: unknown field {key!r}; allowed: {', '.join(allowed)}" for key in item if key not in allowed
     ]
 
 
@@ -142,13 +144,13 @@ def _words(accepts: Callable[[str], object]) -> Callable[[Any], bool]:
 
 
 def _count(field: str, most: int) -> _Condition:
-    allowed = f"a whole number from 0 to {most}"
+    allowed = f"an integer from 0 to {most}"
     return _Condition(field, lambda n: type(n) in (int, float) and n in range(most + 1), int, allowed)
 
 
 def _amount(field: str) -> _Condition:
     return _Condition(
-        field, lambda n: type(n) in (int, float) and 0 <= n < math.inf, float, "a number from 0"
+        field, lambda n: type(n) in (int, float) and 0 <= n < math.inf, float, "a non-negative number"
     )
 
 
@@ -175,6 +177,11 @@ class GateSettings(Group):
     PREFIX: ClassVar[str] = "gate"
 
     rules: str = setting(values.checked(parse), "", variable="GATE_RULES")
-    """JSON list of rules. Empty: no change needs approval."""
+    """Approval gates: rules that select the function changes that require approval.
+
+    Without rules, no change requires approval.
+
+    Type: JSON list of 1 to 32 rules.
+    """
     expiry_seconds: int = setting(values.within(1, 30 * 24 * 3600), 24 * 3600, variable="GATE_EXPIRY_SECONDS")
-    """Seconds until a pending approval expires."""
+    """Seconds until a pending approval expires. An expired change counts as rejected."""

@@ -14,9 +14,15 @@ class AccessSettings(Group):
     """IAM roles that service accounts assume."""
 
     build_role_arn: str = setting(values.role_arn, "")
-    """IAM role of build pods; empty: none."""
+    """Existing IAM role for build pods.
+
+    Default: created by the stack if it has an OIDC provider.
+    """
     service_role_arn: str = setting(values.role_arn, "")
-    """IAM role of the automation service; empty: none."""
+    """Existing IAM role for the control plane.
+
+    Default: created by the stack if it has an OIDC provider.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -26,15 +32,27 @@ class AwsSettings(Group):
     PREFIX: ClassVar[str] = "aws"
 
     region: str = setting(values.region, "us-west-2")
-    """Region of buckets and repositories. Default: the provider's `aws:region`."""
+    """AWS region of the buckets and repositories.
+
+    Default: the value of `aws:region`, otherwise `us-west-2`.
+    """
     account_id: str = setting(values.account_id, "")
-    """AWS account of the repositories; required when images are in ECR."""
+    """AWS account of the repositories.
+
+    Also set `aws:allowedAccountIds` to it, so that no other account can be modified.
+
+    Default: required with ECR.
+    """
     oidc_provider_arn: str = setting(values.oidc_provider_arn, "")
-    """The cluster's OIDC provider in IAM; empty: made from `oidc_issuer_url`."""
+    """The cluster's existing OIDC provider in IAM.
+
+    The stack uses it to create IAM roles for pods. No roles are created unless this key or `awsOidcIssuerUrl`
+    is set.
+    """
     oidc_issuer_url: str = setting(values.https_url, "")
     """The cluster's issuer of service account tokens.
 
-    No roles are made if this and the provider's ARN are empty.
+    Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider.
     """
 
     @property
@@ -52,8 +70,8 @@ class AwsSettings(Group):
         if not (self.oidc_provider_arn and self.oidc_issuer_url):
             return []
         return [
-            "awsOidcProviderArn and awsOidcIssuerUrl are both set: keep the first if the provider exists in"
-            " IAM, the second to have it created"
+            "awsOidcProviderArn and awsOidcIssuerUrl are both set; keep awsOidcProviderArn if the "
+            "provider exists in IAM, or awsOidcIssuerUrl to create it"
         ]
 
     def without_account(self, registry_provider: str) -> list[str]:
@@ -61,6 +79,6 @@ class AwsSettings(Group):
         if self.account_id or registry_provider != ECR:
             return []
         return [
-            "awsAccountId is not set, and images are in ECR: set it to the twelve digits of your AWS account,"
-            " in quotes, or set registryAddress to a registry elsewhere"
+            "awsAccountId is required for ECR; set it to your 12-digit AWS account ID in quotes, or set "
+            "registryAddress to use another registry"
         ]

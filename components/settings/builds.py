@@ -43,12 +43,12 @@ _MIB: Final = 1024 * 1024
 _COMPUTE: Final = values.within(1, 1_000_000)
 
 
-_index_url: Final = values.accepted(INDEX_URL.fullmatch, f"{_INDEX_URL_ALLOWED}, or leave it out")
+_index_url: Final = values.accepted(INDEX_URL.fullmatch, f"{_INDEX_URL_ALLOWED}")
 
 
 _go_proxy: Final = values.accepted(
     GO_PROXY.fullmatch,
-    f"{_INDEX_URL_ALLOWED}, `direct` or `off`, or several of them separated by ',' or '|', or leave it out",
+    f"{_INDEX_URL_ALLOWED}, `direct` or `off`, or a list of these separated by ',' or '|'",
 )
 
 
@@ -59,51 +59,125 @@ class BuildSettings(Group):
     PREFIX: ClassVar[str] = "build"
 
     executor_image: str = setting(values.image, EXECUTOR_IMAGE, variable="KANIKO_IMAGE")
-    """Kaniko's executor, or a compatible image."""
+    """Image of the Kaniko executor, or a compatible replacement."""
     python_image: str = setting(values.image, "", variable="PYTHON_BASE_IMAGE")
-    """Base image of Python functions."""
+    """Base image of Python functions that do not specify a version.
+
+    Default: `public.ecr.aws/docker/library/python:3.14-slim`.
+    """
     nodejs_image: str = setting(values.image, "", variable="NODE_BASE_IMAGE")
-    """Base image of Node.js functions."""
+    """Base image of Node.js functions that do not specify a version.
+
+    Default: `public.ecr.aws/docker/library/node:24-slim`.
+    """
     go_image: str = setting(values.image, "", variable="GO_BASE_IMAGE")
-    """Image that compiles Go functions."""
+    """Image that compiles Go functions.
+
+    A function's go.mod selects the Go version.
+
+    Default: `public.ecr.aws/docker/library/golang:1.27-alpine`.
+    """
     go_run_image: str = setting(values.image, "", variable="GO_RUN_IMAGE")
-    """Base image of compiled Go functions."""
+    """Base image of compiled Go functions.
+
+    It provides their CA certificates.
+
+    Default: `public.ecr.aws/docker/library/alpine:3.23`.
+    """
     python_index_url: str = setting(_index_url, "", variable="PYTHON_INDEX_URL")
-    """Index URL for pip in builds."""
+    """Package index for pip.
+
+    The URL must not contain credentials, because images would retain them.
+
+    Type: HTTP(S) URL.
+    Default: the base image's setting.
+    """
     npm_registry_url: str = setting(_index_url, "", variable="NPM_REGISTRY_URL")
+    """Package registry for npm.
+
+    The URL must not contain credentials, because images would retain them.
+
+    Type: HTTP(S) URL.
+    Default: the base image's setting.
+    """
     go_proxy: str = setting(_go_proxy, "", variable="GO_PROXY")
-    """GOPROXY in builds."""
+    """Value of `GOPROXY`.
+
+    Separate several entries with commas or vertical bars. URLs must not contain credentials, because images
+    would retain them.
+
+    Type: HTTP(S) URLs, `direct` or `off`.
+    Default: the base image's setting.
+    """
     packages_secret: str = setting(values.label, "", variable="BUILD_PACKAGES_SECRET")
-    """Secret with the credentials of package managers. Empty: none."""
+    """Name of a Secret with the credentials for private packages."""
     reuse: str = setting(values.choice(*REUSES), BY_JOB, variable="BUILD_REUSE")
-    """Who makes an image that differs from an earlier one in its code alone, one of REUSES."""
+    """How the image is produced when only the code has changed.
+
+    `job` uses a small Job. `service` uses the control plane, which is faster but gives it permission to push
+    images. `never` always runs a full build.
+    """
     deadline_seconds: int = setting(values.within(1, 86_400), 1800, variable="BUILD_DEADLINE_SECONDS")
-    """Maximum duration of a build, in seconds."""
+    """Maximum duration of a build in seconds."""
     start_grace_seconds: int = setting(values.within(1, 86_400), 300, variable="BUILD_START_GRACE_SECONDS")
-    """Maximum time for a build pod to be scheduled and pull its images, in seconds; then the build fails."""
+    """Maximum time in seconds that a build pod may wait for a node and its images before the build fails.
+
+    The wait for images is limited to 120 seconds.
+    """
     requests_millicores: int = setting(_COMPUTE, EXECUTOR.cpu_requests, variable="BUILD_REQUESTS_MILLICORES")
-    """The executor's CPU request, in millicores."""
+    """CPU request of a build's executor in millicores. The namespace quota is adjusted to match."""
     requests_mib: int = setting(_COMPUTE, EXECUTOR.memory_requests, variable="BUILD_REQUESTS_MIB")
-    """The executor's memory request, in MiB."""
+    """Memory request of a build's executor in MiB. The namespace quota is adjusted to match."""
     limits_millicores: int = setting(_COMPUTE, EXECUTOR.cpu_limits, variable="BUILD_LIMITS_MILLICORES")
-    """The executor's CPU limit, in millicores."""
+    """CPU limit of a build's executor in millicores.
+
+    The namespace quota and the maximum container size are adjusted to match.
+    """
     limits_mib: int = setting(_COMPUTE, EXECUTOR.memory_limits, variable="BUILD_LIMITS_MIB")
-    """The executor's memory limit, in MiB."""
+    """Memory limit of a build's executor in MiB.
+
+    The namespace quota and the maximum container size are adjusted to match.
+    """
     third_party_limit: int | None = setting(
         values.within(0, 10_000), None, variable="THIRD_PARTY_MAX_CONCURRENT_JOBS"
     )
-    """Concurrent builds of one third party, out of `quotaBuilds`. None: the service's default."""
+    """Maximum number of concurrent builds per tenant.
+
+    Default: half of `quotaBuilds`.
+    """
     waiting_limit: int | None = setting(values.within(0, 10_000), None, variable="MAX_WAITING_JOBS")
-    """Maximum number of queued builds. None: the service's default."""
+    """Maximum number of queued builds.
+
+    One tenant can queue half as many. Beyond the limit, `build.start` is rejected with status 429.
+
+    Default: `100`.
+    """
 
     max_files: int | None = setting(values.count, None, variable="SOURCE_MAX_FILES")
-    """Maximum number of files of a parser. None: the service's default."""
+    """Maximum number of source files of a function.
+
+    Default: `10000`.
+    """
     source_place: str = setting(values.choice(*naming.SOURCE_PLACES), "", variable="SOURCE_PLACE")
-    """Places of parsers' code in the source bucket, one of SOURCE_PLACES. Empty: `shared`."""
+    """Location of function code in the source bucket.
+
+    `shared` uses `global/parser/{parser}/` for all tenants. `own` uses
+    `third-party/{tenant}/parser/{parser}/`. `own-first` tries the tenant's location, then the shared one.
+
+    Default: `shared`.
+    """
     max_file_mib: int = setting(values.count, 0)
-    """Maximum size of a parser's file, in MiB. 0: the service's default."""
+    """Maximum size of one source file in MiB.
+
+    Type: integer, 1 to 1024.
+    Default: `100`.
+    """
     max_total_mib: int = setting(values.count, 0)
-    """Maximum total size of a parser's files, in MiB. 0: the service's default."""
+    """Maximum total size of a function's source files in MiB.
+
+    Type: integer, 1 to 1024.
+    Default: `256`.
+    """
 
     @property
     def package_indexes(self) -> tuple[str, ...]:
@@ -131,8 +205,8 @@ class BuildSettings(Group):
         found = []
         if self.packages_secret.startswith("function-"):
             found.append(
-                f"buildPackagesSecret is {self.packages_secret!r}, and functions may read Secrets whose names"
-                " begin with function-: give it another name"
+                f"buildPackagesSecret is {self.packages_secret!r}, but functions can read Secrets whose "
+                "names start with function-; use another name"
             )
         return found + [
             f"buildRequests{unit} is {least} and buildLimits{unit} is {most}:"

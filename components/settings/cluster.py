@@ -19,26 +19,39 @@ class KnativeSettings(Group):
     PREFIX: ClassVar[str] = "knative"
 
     managed: bool = setting(values.flag, derived=lambda environment, _: environment != "local")
-    """Whether this environment installs Knative. Set it in one environment of a shared cluster."""
+    """Whether the stack creates KnativeServing and KnativeEventing.
+
+    If environments share a cluster, set it to `true` in exactly one. Deploy that environment first and
+    destroy it last.
+    """
     ingress: str = setting(values.choice(*INGRESSES), "kourier")
-    """Networking layer of Knative Serving."""
+    """Gateway in front of functions.
+
+    With `istio`, set `ingressNamespace` to `istio-system`. With `contour`, set it to `contour-internal`.
+    """
     eventing_namespace: str = setting(values.label, "knative-eventing")
+    """Namespace of Knative Eventing. For Knative Serving, see `servingNamespace`."""
     untagged_registries: tuple[str, ...] = setting(values.registries, ())
-    """Registries whose tags Knative does not resolve to digests, because they have no HTTPS."""
+    """Registries that use plain HTTP. Knative does not resolve their tags to digests."""
     issuer: str = setting(values.label, "")
-    """ClusterIssuer of public functions' certificates. Empty: the gateway is not reached from outside."""
+    """cert-manager ClusterIssuer for the certificates of public functions.
+
+    Setting it gives Kourier a load balancer and a default certificate.
+
+    Default: none; the gateway is not exposed.
+    """
 
     def conflicts(self, settings: "PlatformSettings") -> list[str]:
         """Reject a domain that Knative would not serve, and an issuer that nothing would use."""
         if self.managed and settings.functions.domain and not self.issuer:
             return [
-                f"functionDomain is '{settings.functions.domain}', but knativeIssuer is not set: set it to a "
-                "ClusterIssuer of cert-manager for that domain, or remove the domain"
+                f"functionDomain is '{settings.functions.domain}', but knativeIssuer is not set; set it "
+                "to a cert-manager ClusterIssuer for that domain, or remove functionDomain"
             ]
         if self.issuer and not self.managed:
             return [
-                f"knativeIssuer is '{self.issuer}', but knativeManaged is false: remove it, and name the "
-                "issuer where Knative is installed"
+                f"knativeIssuer is '{self.issuer}', but knativeManaged is false; remove it, and configure "
+                "the issuer where Knative is installed"
             ]
         return []
 
@@ -50,12 +63,23 @@ class RabbitmqSettings(Group):
     PREFIX: ClassVar[str] = "rabbitmq"
 
     cluster: str = setting(values.label, derived=lambda environment, _: f"rabbitmq-cluster-{environment}")
+    """Name of the Broker's RabbitmqCluster. It cannot be changed after the environment is created."""
     namespace: str = setting(values.label, derived=lambda environment, _: f"rabbitmq-{environment}")
+    """Namespace of the RabbitmqCluster. It cannot be changed after the environment is created."""
     managed: bool = setting(values.flag, derived=lambda environment, _: environment != "local")
-    """Whether the platform creates the cluster and its namespace."""
+    """Whether the stack creates the RabbitmqCluster and its namespace.
+
+    The cluster has one node in `dev`, and three in `stg` and `prd`.
+    """
     storage_class: str = setting(values.label, "")
-    """StorageClass of the volumes. Empty: the cluster's default."""
+    """StorageClass of RabbitMQ's volumes.
+
+    It cannot be changed after the environment is created.
+
+    Default: the cluster's default StorageClass.
+    """
     operator_namespace: str = setting(values.label, "rabbitmq-system")
+    """Namespace of the RabbitMQ operators."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,21 +89,35 @@ class TlsSettings(Group):
     PREFIX: ClassVar[str] = "tls"
 
     enabled: bool = setting(values.flag, derived=lambda environment, _: environment != "local")
-    """Whether RabbitMQ connections use TLS and certificates are created."""
+    """Whether certificates are issued for RabbitMQ and the control plane, and connections to RabbitMQ use
+    TLS.
+    """
     only: bool = setting(values.flag, False)
-    """Whether RabbitMQ's ports without TLS are closed, also for its operator."""
+    """Whether RabbitMQ's non-TLS ports are disabled.
+
+    If `true`, the topology operator must trust the CA's `ca.crt`. If `false`, network policies block port
+    5672 and open port 15672 only to that operator.
+    """
     client_certificates: bool = setting(values.flag, False)
-    """Whether RabbitMQ refuses AMQP clients without a certificate."""
+    """Whether RabbitMQ requires a client certificate from AMQP clients, in addition to their password.
+
+    Requires `eventingDelivery: amqp`.
+    """
     issuer: str = setting(values.label, "")
-    """Existing ClusterIssuer whose Secrets contain `ca.crt`. Empty: the environment's own CA."""
+    """Existing ClusterIssuer whose certificates include `ca.crt`.
+
+    CA and Vault issuers work; ACME issuers do not.
+
+    Default: a CA that the stack creates.
+    """
     authority_namespace: str = setting(values.label, "cert-manager")
-    """Existing namespace in which cert-manager reads the Secrets of ClusterIssuers."""
+    """The value of cert-manager's `--cluster-resource-namespace`. Not used if `tlsIssuer` is set."""
 
     def problems(self, environment: str) -> list[str]:
         """Reject what needs TLS where there is none: it would close all of RabbitMQ's ports."""
         needing = {"tlsOnly": self.only, "tlsClientCertificates": self.client_certificates}
         return [
-            f"{key} is true and tlsEnabled is false: set tlsEnabled to true, or {key} to false"
+            f"{key} is true, but tlsEnabled is false; set tlsEnabled to true, or {key} to false"
             for key, wanted in needing.items()
             if wanted and not self.enabled
         ]
@@ -89,8 +127,8 @@ class TlsSettings(Group):
         if settings.delivery.over_amqp or not self.client_certificates:
             return []
         return [
-            "tlsClientCertificates is true, and eventing-rabbitmq, which delivers to Triggers, has no"
-            " certificate: set eventingDelivery to amqp, or tlsClientCertificates to false"
+            "tlsClientCertificates is true, but eventing-rabbitmq, which delivers to Triggers, has no "
+            "client certificate; set eventingDelivery to amqp, or tlsClientCertificates to false"
         ]
 
 
@@ -101,13 +139,13 @@ class SecretsSettings(Group):
     PREFIX: ClassVar[str] = "secrets"
 
     store: str = setting(values.label, "")
-    """Name of the store. Empty: none."""
+    """Name of an External Secrets Operator store. The store is read every hour."""
     store_kind: str = setting(values.choice(*STORES), STORES[0])
-    """ClusterSecretStore, or SecretStore in the platform's namespace."""
+    """Kind of the store. A SecretStore must be in the environment's namespace."""
     prefix: str = setting(values.text, derived=lambda environment, _: f"knative-lambda/{environment}")
-    """Prefix of the entries' names."""
+    """Prefix of the entry names in the store."""
     stored: tuple[str, ...] = setting(values.choices(*KINDS), (RABBITMQ,))
-    """Kinds of Secrets in the store."""
+    """Secrets that are read from the store."""
 
     def holds(self, kind: str) -> bool:
         """Return whether Secrets of a kind come from the store, so that the platform creates none."""
@@ -119,13 +157,24 @@ class NeighbourSettings(Group):
     """Namespaces and addresses of other services. Network policies allow connections to these."""
 
     serving_namespace: str = setting(values.label, SERVING)
-    """Namespace of Knative's activator and autoscaler."""
+    """Namespace of Knative Serving, including its activator and autoscaler."""
     ingress_namespace: str = setting(
         values.label, derived=lambda _, given: given.get("serving_namespace", SERVING)
     )
-    """Namespace of the gateway in front of Knative Services."""
+    """Namespace of the gateway in front of Knative Services.
+
+    Use `kourier-system` if Kourier was installed from its own manifests.
+
+    Default: the value of `servingNamespace`.
+    """
     monitoring_namespace: str = setting(values.label, "monitoring")
-    """Namespace of Prometheus."""
+    """Namespace of Prometheus. Network policies allow it to scrape metrics."""
     notifi_namespace: str = setting(values.label, "notifi")
+    """Namespace of Notifi's services. Network policies allow functions and the control plane to call them."""
     api_server_cidr: str = setting(values.cidr, "")
-    """Addresses of the API server; empty: any."""
+    """Addresses of the Kubernetes API server.
+
+    Network policies allow builds and the control plane to reach them on ports 443 and 6443.
+
+    Default: any address.
+    """

@@ -60,23 +60,53 @@ class DeliverySettings(Group):
     """Delivery mode, and addresses that replace the platform's own Services."""
 
     eventing_delivery: str = setting(values.choice(*DELIVERIES), TRIGGERS)
-    """Component that delivers events to subscribers, one of DELIVERIES."""
+    """How events are delivered.
+
+    `triggers` uses Knative Eventing's Broker and Triggers. `amqp` uses the platform's own consumer, which
+    reads directly from RabbitMQ.
+    """
     subscriber_uri: str = setting(values.url, "")
-    """URL of the automation service for events. Empty: the Service `knative-lambda-builder`."""
+    """URL at which the control plane receives events.
+
+    Default: the Service `knative-lambda-builder`.
+    """
     broker_uri: str = setting(values.url, "", variable="BROKER_URL")
-    """URL of the Broker's ingress inside the cluster. Empty: the RabbitMQ broker's own Service."""
+    """URL at which pods reach the Broker.
+
+    Default: the Service of the RabbitMQ Broker.
+    """
     emits: tuple[str, ...] = setting(
         _emits, (), derived=lambda *_: (LIFECYCLE, ALERTS, AUDIT), variable="EMIT_EVENTS"
     )
-    """Categories of published events, from EVENT_CATEGORIES."""
+    """Categories of events that the platform publishes.
+
+    `cdevents` is added automatically if `gitopsReceiver` is `cdevents`.
+
+    Type: list of `lifecycle`, `alerts`, `audit`, `cdevents`; or `none`.
+    """
     sink_uri: str = setting(values.url, "", variable="K_SINK")
-    """URL that receives these events. Empty: the Broker."""
+    """URL that receives the events selected by `emits`.
+
+    Default: the Broker.
+    """
     scheduler_uri: str = setting(values.url, "", variable="SCHEDULER_URL")
-    """URL of Notifi's scheduler, which receives the results of builds with a context id. Empty: none."""
+    """URL of Notifi's scheduler, such as `http://notifi-scheduler.notifi.svc.cluster.local:5000`.
+
+    The scheduler is notified when a build with a `context_id` or a run with a `contextId` finishes. Setting
+    this key creates three more Triggers.
+    """
     dead_letter_uri: str = setting(values.url, "")
-    """URL for undeliverable events. Empty: the Service `knative-lambda-dlq-handler`."""
+    """URL that receives events whose retries are exhausted.
+
+    It cannot be changed after the environment is created.
+
+    Default: the Service `knative-lambda-dlq-handler`.
+    """
     dead_letter_replay_seconds: int = setting(values.interval, 300)
-    """Interval of scheduled dead letter replays, in seconds. 0: replay on request only."""
+    """Interval in seconds between automatic replays of dead letters that have a transient cause.
+
+    With 0, dead letters are replayed only on request.
+    """
 
     @property
     def over_amqp(self) -> bool:
@@ -86,5 +116,8 @@ class DeliverySettings(Group):
     def problems(self, environment: str) -> list[str]:
         """Reject AMQP delivery in `local`, which has no RabbitMQ."""
         if self.over_amqp and environment == "local":
-            return [f"eventingDelivery is {AMQP!r}, and local has no RabbitMQ: set it to {TRIGGERS}"]
+            return [
+                f"eventingDelivery is {AMQP!r}, but the local environment has no RabbitMQ; set it to "
+                f"{TRIGGERS}"
+            ]
         return []

@@ -25,9 +25,19 @@ class DriftSettings(Group):
     PREFIX: ClassVar[str] = "drift"
 
     checks_per_minute: int | None = setting(values.within(0, 6000), None, variable="DRIFT_CHECKS_PER_MINUTE")
-    """Stacks that all replicas together check per minute. 0: none. None: the engine's default."""
+    """Number of functions that are checked for drift per minute, across all replicas.
+
+    0 disables drift detection.
+
+    Default: `30`; `0` with `engine: automation-api`.
+    """
     heal: tuple[str, ...] = setting(values.choices(ALL_KINDS, *REPAIRABLE_KINDS), (), variable="DRIFT_HEAL")
-    """Kinds of objects to repair. Empty: none."""
+    """Kinds of objects whose drift is corrected automatically.
+
+    A function is corrected only if all of its drifted objects are of these kinds.
+
+    Default: none; drift is only reported.
+    """
 
     def rate(self, engine: str) -> int:
         """Return the checks per minute where this engine updates functions."""

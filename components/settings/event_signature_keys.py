@@ -24,6 +24,6 @@ def signature_key(line: str) -> bytes | None:
     except (binascii.Error, ValueError):
         key = b""
     if not line.startswith(KEY_PREFIX) or not MIN_KEY_BYTES <= len(key) <= MAX_KEY_BYTES:
-        allowed = f"{KEY_PREFIX} and {MIN_KEY_BYTES} to {MAX_KEY_BYTES} bytes in base64"
-        raise BadLine(f"no signature key; allowed: {allowed}, as Standard Webhooks says")
+        allowed = f"{KEY_PREFIX} followed by {MIN_KEY_BYTES} to {MAX_KEY_BYTES} bytes in base64"
+        raise BadLine(f"invalid signature key; expected {allowed} (Standard Webhooks format)")
     return key

@@ -12,8 +12,8 @@ from components.manifests.function_connections import FUNCTIONS, Connection
 from components.settings import values
 
 _ALLOWED: Final = (
-    'a JSON object of names with a Service or a network each, such as {"orders-db": "postgres.data.svc:5432",'
-    ' "mail": "0.0.0.0/0:587"}'
+    'a JSON object that maps names to a Service or a CIDR range, such as {"orders-db": '
+    '"postgres.data.svc:5432", "mail": "0.0.0.0/0:587"}'
 )
 _TO, _THIRD_PARTIES, _ALL_FUNCTIONS = _KEYS = ("to", "thirdParties", "allFunctions")
 _SERVICE: Final = re.compile(r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.[a-z0-9.-]+)?")
@@ -28,7 +28,7 @@ def parse(text: str) -> tuple[Connection, ...]:
     except ValueError:
         found = None
     if not isinstance(found, dict):
-        raise ValueError(f"give {_ALLOWED}")
+        raise ValueError(f"expected {_ALLOWED}")
     connections, problems = [], []
     for name, said in sorted(found.items()):
         try:
@@ -43,19 +43,20 @@ def parse(text: str) -> tuple[Connection, ...]:
 def _connection(name: str, said: Any) -> Connection:
     values.label(name)
     if name == FUNCTIONS:
-        raise ValueError("this name stands for functions of the same third party; choose another one")
+        raise ValueError("this name is reserved for functions of the same tenant; choose another name")
     given = {_TO: said} if isinstance(said, str) else said
     if not isinstance(given, dict) or not isinstance(given.get(_TO), str) or not given.keys() <= {*_KEYS}:
         raise ValueError(
-            'give a place such as "postgres.data.svc:5432", or an object with it as `to`, and with'
-            f" {_THIRD_PARTIES} or {_ALL_FUNCTIONS}"
+            'expected a destination such as "postgres.data.svc:5432", or an object with the destination in '
+            f"`to` and optionally {_THIRD_PARTIES} or {_ALL_FUNCTIONS}"
         )
     for_all, owners = given.get(_ALL_FUNCTIONS, False), given.get(_THIRD_PARTIES)
     if not isinstance(for_all, bool):
-        raise ValueError(f"{_ALL_FUNCTIONS} is {for_all!r}: set it to true or false")
+        raise ValueError(f"{_ALL_FUNCTIONS} is {for_all!r}: expected true or false")
     if owners is not None and not _are_third_parties(owners):
         raise ValueError(
-            f'{_THIRD_PARTIES} is {owners!r}: give a list such as ["acme"], or leave it out for all'
+            f'{_THIRD_PARTIES} is {owners!r}: expected a list such as ["acme"], or omit it to allow all '
+            "tenants"
         )
     return Connection(
         name=name, **_place(given[_TO]), third_parties=tuple(owners or ()), all_functions=for_all
@@ -79,8 +80,8 @@ def _place(text: str) -> dict[str, Any]:
         return {"service": (found[2], found[1]), "port": int(port)}
     if "/" not in host:
         raise ValueError(
-            f"{text!r} is neither a Service, as in postgres.data.svc:{port}, nor a network, as in"
-            f" 203.0.113.7/32:{port}. Network policies know no names of hosts: give the network of its"
-            f" addresses, or 0.0.0.0/0:{port} for any"
+            f"{text!r} is neither a Service (postgres.data.svc:{port}) nor a CIDR range "
+            f"(203.0.113.7/32:{port}). Network policies do not support host names; use the CIDR range of "
+            f"the host, or 0.0.0.0/0:{port} for any address"
         )
     return {"network": values.cidr(host.strip("[]")), "port": int(port)}

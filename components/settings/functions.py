@@ -35,7 +35,7 @@ def _domain(value: str) -> str:
     """Validate a domain, below which functions get their names."""
     is_inside = f".{value}".endswith((".svc", ".cluster.local"))
     if is_inside or len(value) > _LONGEST_DOMAIN or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value):
-        raise ValueError("give a domain of the internet in lower case, such as fn.example.com, without `*.`")
+        raise ValueError("expected a public domain name in lowercase, such as fn.example.com, without `*.`")
     return value
 
 
@@ -44,7 +44,7 @@ def _instances(value: str) -> dict[str, int]:
     found = [re.fullmatch(r"(?:([^\s=]+)=)?([0-9]{1,6})", part.strip()) for part in value.split(",")]
     limits = {each[1] or _OTHERS: int(each[2]) for each in found if each}
     if len(limits) != len(found):
-        raise ValueError("give a number for all third parties, and others by name, such as 20,acme=200,eve=0")
+        raise ValueError("expected a default limit and optional limits by tenant, such as 20,acme=200,eve=0")
     return limits
 
 
@@ -60,7 +60,9 @@ def _networks(value: str) -> tuple[str, ...]:
     try:
         return tuple(values.cidr(part.strip()) for part in value.split(","))
     except ValueError as error:
-        raise ValueError(f"{error}; or several, separated by commas, {INTERNET}, or {_NONE}") from error
+        raise ValueError(
+            f"{error}; the value must be a comma-separated list of CIDR ranges, {INTERNET} or {_NONE}"
+        ) from error
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,72 +77,172 @@ class FunctionSettings(Group):
     PREFIX: ClassVar[str] = "function"
 
     architecture: str = setting(values.choice(*ARCHITECTURES), "", variable="FUNCTION_ARCHITECTURE")
-    """Node architecture for builds and functions. Empty: any."""
+    """CPU architecture of the nodes that run builds and functions, for clusters with both architectures.
+
+    A change applies from each function's next build. With `knativeManaged: false`, set
+    `kubernetes.podspec-nodeselector: enabled` in Knative's `config-features`.
+
+    Default: any node.
+    """
     rollout_steps: tuple[int, ...] = setting(values.percents, (), variable="ROLLOUT_STEPS")
-    """Traffic percentages of a new revision, step by step."""
+    """Default canary steps: the percentages of traffic that a new revision receives once it is ready.
+
+    They apply to functions that do not configure their own.
+
+    Default: none; all traffic moves at once.
+    """
     rollout_pause_seconds: int | None = setting(
         values.within(0, 86_400), None, variable="ROLLOUT_PAUSE_SECONDS"
     )
-    """Duration of each step, in seconds. 0: until the revision is promoted."""
+    """Duration of each canary step in seconds.
+
+    With 0, the revision stays at a step until it is promoted (`command.function.promote`).
+
+    Default: `0`.
+    """
     rollout_ready_seconds: int | None = setting(
         values.within(10, 3600), None, variable="ROLLOUT_READY_SECONDS"
     )
-    """Time limit for a new revision to become ready, in seconds; then the previous revision is restored."""
+    """Seconds that a new revision has to become ready.
+
+    After that, the function is rolled back to the previous revision.
+
+    Default: `600`.
+    """
     prometheus_uri: str = setting(values.url, "", variable="PROMETHEUS_URL")
-    """URL of Prometheus, for the error rate of new revisions. Empty: the error rate is not checked."""
+    """URL of Prometheus, such as `http://prometheus-operated.monitoring.svc:9090`.
+
+    It provides the error rate of new revisions and the console's graphs. Without it, error rates are not
+    checked.
+    """
     loki_uri: str = setting(values.url, "", variable="LOKI_URL")
-    """URL of Loki, where it has the logs of functions' pods. Empty: the platform keeps them itself."""
+    """URL of a Loki instance that stores the logs of function pods.
+
+    The logs must have the labels `namespace` and `container`, and `pod` as a label or as structured metadata.
+    Without Loki, the platform stores function logs itself, for as long as build logs.
+    """
     loki_tenant: str = setting(values.tenant, "", variable="LOKI_TENANT")
-    """Loki's tenant with these logs; several as `one|two`. Empty: it has none."""
+    """Loki tenant that holds the function logs.
+
+    Separate several tenants with a vertical bar. Loki's Helm chart requires a tenant unless `auth_enabled` is
+    false.
+    """
     loki_login: "pulumi.Output[str] | None" = setting(SECRET, None)
-    """`user:password` or a bearer token for Loki. None: it takes requests without."""
+    """Credentials for Loki: `user:password` for basic authentication, or a bearer token.
+
+    Creates the Secret `knative-lambda-loki`.
+    """
     rollout_failure_percent: int | None = setting(
         values.within(0, 99), None, variable="ROLLOUT_FAILURE_PERCENT"
     )
-    """Maximum percentage of failed calls; above it the previous revision is restored. 0, None: no maximum."""
+    """Percentage of failed invocations above which a new revision is rolled back automatically.
+
+    Requires `functionPrometheusUri`. With 0, the error rate is not checked.
+
+    Default: none; the error rate is not checked.
+    """
     rollout_min_calls: int | None = setting(values.within(1, 100_000), None, variable="ROLLOUT_MIN_CALLS")
-    """Minimum number of calls before the error rate counts."""
+    """Number of invocations that a new revision must receive before its error rate is checked.
+
+    Default: `20`.
+    """
     rollout_watch_seconds: int | None = setting(
         values.within(0, 3600), None, variable="ROLLOUT_WATCH_SECONDS"
     )
-    """Seconds for which the error rate is checked after a revision has received all traffic."""
+    """Seconds for which the error rate is still checked after a revision receives all traffic.
+
+    With 0, it is checked only during the canary steps.
+
+    Default: `600`.
+    """
     image_sources: tuple[str, ...] = setting(values.registries, (), variable="FUNCTION_IMAGE_SOURCES")
-    """Additional registries for images that specifications name."""
+    """Registries, in addition to `registryAddress`, from which a function may deploy a prebuilt image.
+
+    Add them to `allowedRegistries` as well.
+    """
 
     job_seconds: int = setting(values.within(1, 7 * 86_400), 86_400, variable="FUNCTION_JOB_SECONDS")
-    """Maximum duration of a function's run as a Job, in seconds."""
+    """Maximum duration in seconds of a function that runs as a Job."""
     job_limit: int = setting(values.within(0, 10_000), 20, variable="FUNCTION_JOB_LIMIT")
-    """Maximum number of runs as Jobs at one time. Further ones wait. 0: no limit."""
+    """Maximum number of concurrent function Jobs. Additional Jobs are queued. 0 means no limit."""
     job_priority_class: str = setting(values.label, "", variable="FUNCTION_JOB_PRIORITY_CLASS")
-    """PriorityClass of runs as Jobs. Empty: that of functions."""
+    """PriorityClass of function Jobs.
+
+    With a low priority, Jobs yield to functions when the cluster is full.
+
+    Default: the same as for functions.
+    """
     third_party_job_limit: int = setting(
         values.within(0, 10_000), 10, variable="FUNCTION_THIRD_PARTY_JOB_LIMIT"
     )
-    """Maximum number of runs of one third party at one time. 0: no limit."""
+    """Maximum number of concurrent function Jobs per tenant. Additional Jobs are queued. 0 means no limit."""
     shared_sources: tuple[str, ...] = setting(values.sources, (), variable="FUNCTION_SHARED_SOURCES")
-    """Sources whose events functions of all third parties may take."""
+    """Event sources whose events can trigger the functions of all tenants.
+
+    A trailing `*` matches any suffix. `*` alone matches every source that does not belong to a tenant.
+    """
     durable_events: str = setting(
         values.choice(SERVICE, FUNCTION), SERVICE, variable="FUNCTION_DURABLE_EVENTS"
     )
-    """Where durable functions' events go first. `function`, before you go back to 0.1.0."""
+    """Where events for durable functions are delivered first: to the control plane (`service`) or to the
+    function.
+
+    Set it to `function` before you downgrade to 0.1.0.
+    """
     own_secrets: bool = setting(values.flag, False, variable="FUNCTION_OWN_SECRETS")
-    """Whether specifications may name only Secrets of their own third party."""
+    """Whether a function may reference only its own tenant's Secrets (`function-{tenant}-*`).
+
+    If `false`, it may reference any Secret named `function-*`.
+    """
     connections: str = setting(
         values.checked(function_connections.parse), "", variable="FUNCTION_CONNECTIONS"
     )
-    """JSON object of what functions may reach beside port 443. Empty: nothing more."""
+    """Named egress destinations in addition to port 443, such as `{"orders-db": "postgres.data.svc:5432"}`.
+
+    A function can reach a destination only if it requests it by name.
+
+    Type: JSON object.
+    """
     https: tuple[str, ...] = setting(_networks, EVERYWHERE)
-    """Networks that functions reach on port 443, or INTERNET. Empty: none."""
+    """Networks that functions can reach on port 443.
+
+    `internet` excludes private networks, and therefore the pods and Services of most clusters.
+
+    Type: `internet`, `none`, or a list of CIDR ranges.
+    Default: all networks.
+    """
     calls: bool = setting(values.flag, True, variable="FUNCTION_CALLS")
-    """Whether the last calls of functions are kept, some with event and answer. Failed calls always are."""
+    """Whether the invocation history is recorded.
+
+    It lists recent invocations, some of them with event data and response. Failed invocations are always
+    recorded.
+    """
     calls_mask: tuple[str, ...] = setting(_masks, (), variable="FUNCTION_CALLS_MASK")
-    """Names of fields whose values are kept of no function."""
+    """Names of fields whose values are masked in the invocation history of every function.
+
+    Type: list of field names.
+    """
     domain: str = setting(_domain, "", variable="FUNCTION_DOMAIN")
-    """Domain below which public functions have their addresses. Empty: none may be public."""
+    """Domain under which public functions get their host names.
+
+    Point `*.{domain}` at the gateway, and run `python -m doctor` to check the setup. Without a domain,
+    functions cannot be public.
+
+    Type: domain name.
+    """
     long_hosts: str = setting(values.choice(SHORTEN, KEEP), "", variable="FUNCTION_LONG_HOSTS")
-    """What happens to a host that is too long for a certificate. Empty: new ones are rejected."""
+    """How to handle a public host name of more than 63 characters, which is too long for a certificate.
+
+    Default: `shorten` if `knativeIssuer` is set; otherwise new long host names are rejected.
+    """
     public_instances: str = setting(values.checked(_instances), "", variable="FUNCTION_PUBLIC_INSTANCES")
-    """Most instances of all public functions of a third party, see `public_instances_of`."""
+    """Limit on the sum of `maxReplicas` over a tenant's public functions.
+
+    In `20,acme=200,eve=0`, the first number applies to all tenants that are not named.
+
+    Type: list of `number` or `tenant=number`.
+    Default: `100`.
+    """
 
     @property
     def needs_certificates(self) -> bool:
@@ -167,14 +269,14 @@ class FunctionSettings(Group):
         if self.rollout_pause_seconds and not self.rollout_steps:
             return [
                 f"functionRolloutPauseSeconds is '{self.rollout_pause_seconds}', but functionRolloutSteps "
-                "is not set: set it, or remove the pause"
+                "is not set; set it, or remove the pause"
             ]
         if self.rollout_failure_percent and not self.prometheus_uri:
             return [
                 f"functionRolloutFailurePercent is '{self.rollout_failure_percent}', but "
-                "functionPrometheusUri is not set: set it, or remove the percentage"
+                "functionPrometheusUri is not set; set it, or remove the percentage"
             ]
         if (self.loki_tenant or self.loki_login is not None) and not self.loki_uri:
             key = "functionLokiTenant" if self.loki_tenant else "functionLokiLogin"
-            return [f"{key} is set, but functionLokiUri is not: set it, or remove {key}"]
+            return [f"{key} is set, but functionLokiUri is not; set it, or remove {key}"]
         return []

@@ -32,7 +32,7 @@ def _repository(value: str) -> str:
     """Parse an image repository: registry and path."""
     found = values.registries(value)
     if len(found) != 1 or "/" not in found[0]:
-        raise ValueError("give one repository such as registry.example/team/functions, without a tag")
+        raise ValueError("expected one repository such as registry.example/team/functions, without a tag")
     return found[0]
 
 
@@ -43,26 +43,53 @@ class GitopsSettings(Group):
     PREFIX: ClassVar[str] = "gitops"
 
     enabled: bool = setting(values.flag, False)
-    """Whether Flux receives events."""
+    """Whether the stack creates Receivers, an image scan, alerts and an account for Flux."""
     namespace: str = setting(values.label, "flux-system")
+    """Namespace of Flux."""
     receiver: str = setting(values.choice(*RECEIVER_TYPES), RECEIVER_TYPES[0])
-    """Type of Flux's Receivers, one of RECEIVER_TYPES."""
+    """Type of the Receivers.
+
+    `generic` accepts the platform's own events. `cdevents` accepts CDEvents 0.4. `generic-hmac` accepts
+    signed requests, which the Broker cannot send.
+    """
     token: pulumi.Output[str] | None = setting(SECRET, None)
-    """Token for the Receivers' webhook paths, and for signatures with `generic-hmac`."""
+    """Long random string from which the Receivers' webhook paths are derived.
+
+    With `generic-hmac`, it is also the signing key. Either this key or `gitopsTokenSecret` is required.
+    """
     token_secret: str = setting(values.label, "")
-    """Existing Secret with the token in Flux's namespace. The Broker then has no Triggers for Flux."""
+    """Existing Secret in Flux's namespace with the key `token`, as an alternative to `gitopsToken`.
+
+    If you use it, the Broker does not deliver events to the Receivers.
+    """
     lifecycle_resources: tuple[FluxResource, ...] = setting(_resources, _LIFECYCLE)
-    """Resources to reconcile when a function becomes ready or is deleted."""
+    """Flux resources to reconcile when a function is rolled out or deleted.
+
+    Type: list of `Kind/name` or `Kind/namespace/name`.
+    """
     security_resources: tuple[FluxResource, ...] = setting(_resources, _REMEDIATION)
-    """Resources to reconcile on a critical security alert."""
+    """Flux resources to reconcile on a critical security alert.
+
+    Type: list of `Kind/name` or `Kind/namespace/name`.
+    """
     image: str = setting(_repository, "")
-    """Image repository that Flux scans after a build. Empty: the environment's."""
+    """Image repository that Flux scans when a build finishes.
+
+    Type: repository without a tag.
+    Default: the repository of function images.
+    """
     image_secret: str = setting(values.label, "")
-    """Pull Secret in Flux's namespace. Empty: ECR by Flux's own identity, other registries anonymously."""
+    """Pull Secret for `gitopsImage` in Flux's namespace.
+
+    Default: none; Flux uses its own identity for ECR, and anonymous access for other registries.
+    """
     alert_type: str = setting(values.choice(*ALERT_TYPES), ALERT_TYPES[0])
-    """Type of the alert Provider, one of ALERT_TYPES."""
+    """Type of the receiver at `gitopsAlertAddress`."""
     alert_address: pulumi.Output[str] | None = setting(SECRET, None)
-    """URL for alerts about Flux's reconciliations. None: no alerts."""
+    """URL that receives alerts about Flux errors.
+
+    Default: none; no alerts are sent.
+    """
 
     @property
     def triggers(self) -> int:
@@ -74,10 +101,10 @@ class GitopsSettings(Group):
         if not self.enabled or (self.token is not None) != bool(self.token_secret):
             return []
         if self.token_secret:
-            return ["gitopsToken and gitopsTokenSecret are both set: keep only one"]
+            return ["gitopsToken and gitopsTokenSecret are both set; keep only one"]
         return [
-            "gitopsEnabled is true and gitopsToken is not set: Flux's Receivers need a long random token;"
-            " set it with `pulumi config set --secret gitopsToken`, or remove gitopsEnabled"
+            "gitopsEnabled is true, but gitopsToken is not set: Flux's Receivers need a long random "
+            "token; set it with `pulumi config set --secret gitopsToken`, or remove gitopsEnabled"
         ]
 
     def conflicts(self, settings: "PlatformSettings") -> list[str]:
@@ -85,6 +112,6 @@ class GitopsSettings(Group):
         if not (settings.delivery.over_amqp and self.enabled):
             return []
         return [
-            "gitopsEnabled is 'true', and Flux's Receivers need Triggers:"
-            " set eventingDelivery to triggers, or gitopsEnabled to false"
+            "gitopsEnabled is 'true', but Flux's Receivers require Triggers; set eventingDelivery to "
+            "triggers, or gitopsEnabled to false"
         ]

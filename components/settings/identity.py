@@ -20,11 +20,11 @@ RIGHTS: Final = tuple(token_rules.RIGHTS)
 
 EVERYBODY: Final = "*"
 
-ISSUER_ALLOWED: Final = "an https URL without query, as the provider's ID tokens have it in `iss`"
+ISSUER_ALLOWED: Final = "an https URL without a query that matches `iss` in the provider's ID tokens"
 SIGN_OUT_ALLOWED: Final = "a path such as /oauth2/sign_out, or an https URL"
 RIGHTS_ALLOWED: Final = (
     'a JSON object such as {"platform-team": "deploy,approve", "ann@example.com": "deploy", "*": "read"}, '
-    f"with the rights {', '.join(RIGHTS)}"
+    f"with the permissions {', '.join(RIGHTS)}"
 )
 
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
@@ -59,17 +59,17 @@ def rights_of(text: str) -> Mapping[str, frozenset[str]]:
     except ValueError:
         found = None
     if not isinstance(found, dict) or not found:
-        raise ValueError(f"give {RIGHTS_ALLOWED}")
+        raise ValueError(f"expected {RIGHTS_ALLOWED}")
     rights = {who: frozenset(map(str.strip, str(given).split(","))) for who, given in found.items()}
     for who, given in rights.items():
         if not who or not given <= set(RIGHTS):
-            raise ValueError(f"{who!r} has {found[who]!r}: give {RIGHTS_ALLOWED}")
+            raise ValueError(f"{who!r} has {found[who]!r}: expected {RIGHTS_ALLOWED}")
     return rights
 
 
 def _address(accepts: Callable[[str], bool], allowed: str) -> Callable[[str], str]:
     """Return a reader that leaves the URL unchanged: an issuer must match to the last slash."""
-    return values.accepted(accepts, f"{allowed}, or leave it out")
+    return values.accepted(accepts, f"{allowed}")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,13 +79,35 @@ class IdentitySettings(Group):
     PREFIX: ClassVar[str] = "identity"
 
     issuer: str = setting(_address(is_issuer, ISSUER_ALLOWED), "", variable="IDENTITY_ISSUER")
-    """Issuer of the ID tokens (`iss`), whose signing keys are found by discovery."""
+    """Issuer (`iss`) of the ID tokens with which users sign in to the console.
+
+    Its signing keys are found through OpenID Connect discovery.
+
+    Type: HTTPS URL.
+    Default: none; users sign in with API tokens only.
+    """
     audience: str = setting(values.text, "", variable="IDENTITY_AUDIENCE")
-    """Audience of the ID tokens (`aud`): the proxy's client id."""
+    """Audience (`aud`) of the ID tokens.
+
+    This is the client ID of the authenticating proxy.
+
+    Default: required with `identityIssuer`.
+    """
     rights: str = setting(values.checked(rights_of), "", variable="IDENTITY_RIGHTS")
-    """JSON object that maps a group, a verified e-mail address or `*` to permissions."""
+    """Permissions by group, verified email address, or `*` for all users.
+
+    Example: `{"platform-team": "deploy,approve", "*": "read"}`.
+
+    Type: JSON object.
+    Default: required with `identityIssuer`.
+    """
     sign_out: str = setting(_address(is_sign_out, SIGN_OUT_ALLOWED), "", variable="IDENTITY_SIGN_OUT")
-    """The proxy's sign-out URL. Empty: the console has no sign-out link."""
+    """Sign-out URL of the authenticating proxy, such as `/oauth2/sign_out`.
+
+    Without it, the console shows these users no sign-out link.
+
+    Type: path or HTTPS URL.
+    """
 
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete identity provider."""
@@ -93,7 +115,8 @@ class IdentitySettings(Group):
         if all(needed) or not any((*needed, self.sign_out)):
             return []
         return [
-            "identityIssuer, identityAudience and identityRights belong together: set all of them or none"
+            "identityIssuer, identityAudience and identityRights must be set together; set all of them "
+            "or none"
         ]
 
     def conflicts(self, settings: "PlatformSettings") -> list[str]:
@@ -101,6 +124,6 @@ class IdentitySettings(Group):
         if settings.service.console or not self.issuer:
             return []
         return [
-            "identityIssuer is set, and only the console accepts its tokens:"
-            " set serviceConsole to true, or remove identityIssuer"
+            "identityIssuer is set, but only the console accepts its tokens; set serviceConsole to true, "
+            "or remove identityIssuer"
         ]

@@ -18,7 +18,7 @@ def label_pairs(value: str) -> tuple[tuple[str, str], ...]:
     """Parse labels in the form `key=value`, separated by commas."""
     found = [part.strip().partition("=") for part in value.split(",")]
     if not all(_LABEL.fullmatch(key) and naming.is_label_value(text) for key, _, text in found):
-        raise ValueError("give labels such as release=prometheus, several separated by commas")
+        raise ValueError("expected labels such as release=prometheus, separated by commas")
     return tuple((key, text) for key, _, text in found)
 
 
@@ -29,7 +29,7 @@ def otlp(value: str) -> str:
     except ValueError:
         address = ""
     if not address.rstrip("/").endswith(tuple(f":{port}" for port in OTLP_PORTS)):
-        raise ValueError("give an http or https URL with port 4317 (gRPC) or 4318 (HTTP) and no path")
+        raise ValueError("expected an http or https URL with port 4317 (gRPC) or 4318 (HTTP) and no path")
     return address.rstrip("/")
 
 
@@ -45,7 +45,7 @@ def percent(value: str) -> float:
 
 def _number(value: str, least: float, most: float) -> float:
     if not re.fullmatch(r"\d{1,3}(\.\d{1,6})?", value) or not least <= float(value) <= most:
-        raise ValueError(f"give a number from {least:g} to {most:g}")
+        raise ValueError(f"expected a number from {least:g} to {most:g}")
     return float(value)
 
 
@@ -56,20 +56,44 @@ class ObservabilitySettings(Group):
     PREFIX: ClassVar[str] = "observability"
 
     enabled: bool = setting(values.flag, derived=lambda environment, _: environment != "local")
-    """Whether the objects of prometheus-operator and the dashboards are created."""
+    """Whether the stack creates Prometheus monitors, alert rules and Grafana dashboards."""
     labels: tuple[tuple[str, str], ...] = setting(label_pairs, ())
-    """Additional labels on monitors and rules, for the selectors of the cluster's Prometheus."""
+    """Labels by which Prometheus selects the monitors and rules, such as `release=kube-prometheus-stack`.
+
+    Type: list of `key=value`.
+    """
     dashboard_labels: tuple[tuple[str, str], ...] = setting(label_pairs, (("grafana_dashboard", "1"),))
-    """Additional labels on the dashboards' ConfigMaps, for Grafana's sidecar."""
+    """Labels by which Grafana's sidecar finds the dashboards.
+
+    Type: list of `key=value`.
+    """
     runbook_url: str = setting(values.url, "")
-    """URL of the published docs/operations.md. Empty: alerts name the file."""
+    """URL of the published runbook, which alerts link to.
+
+    Default: the runbook's file name.
+    """
     availability_percent: float = setting(percent, 99.9)
-    """Objective: percentage of events that are processed without an error."""
+    """Service level objective: the percentage of events that are processed without an error.
+
+    Type: number, 50 to 99.999.
+    """
     build_seconds: int = setting(values.count, 90)
-    """Objective: duration in seconds that 95 % of builds stay below."""
+    """Service level objective: the time in seconds within which 95% of builds finish.
+
+    An alert fires if it is exceeded.
+    """
     dead_letters: int = setting(values.count, 100)
-    """Number of dead letters that triggers a critical alert."""
+    """Number of dead letters above which a critical alert fires."""
     otlp_endpoint: str = setting(otlp, "")
-    """URL of the OpenTelemetry collector. Empty: no traces are sent."""
+    """URL of the OpenTelemetry collector.
+
+    Port 4317 selects gRPC, and port 4318 selects HTTP. Functions always use HTTP on port 4318.
+
+    Type: HTTP(S) URL with port 4317 or 4318.
+    Default: none; no traces are exported.
+    """
     trace_ratio: float = setting(ratio, 1.0)
-    """Sampled share of traces when the caller has not decided."""
+    """Fraction of traces that are sampled when the caller has made no sampling decision.
+
+    Type: number, 0 to 1.
+    """

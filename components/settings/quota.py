@@ -17,13 +17,24 @@ class QuotaSettings(Group):
     PREFIX: ClassVar[str] = "quota"
 
     requests_cores: int | None = setting(values.count, None)
+    """Total CPU requests of all functions, in cores."""
     requests_gib: int | None = setting(values.count, None)
+    """Total memory requests of all functions, in GiB."""
     limits_cores: int | None = setting(values.count, None)
+    """Total CPU limits of all functions, in cores."""
     limits_gib: int | None = setting(values.count, None)
+    """Total memory limits of all functions, in GiB."""
     pods: int | None = setting(values.count, None)
+    """Maximum number of function pods."""
     functions: int | None = setting(values.count, None)
+    """Maximum number of functions, including idle ones, because each has a dispatcher pod.
+
+    An additional function is rejected with an error that names the quota.
+    """
     builds: int | None = setting(values.count, None)
+    """Maximum number of concurrent builds. Additional builds are queued."""
     volume_claims: int | None = setting(values.count, None)
+    """Maximum number of PersistentVolumeClaims."""
 
     def capacity(self, environment: str) -> Capacity | None:
         """Return the environment's quota; None in `local`, which does not enforce one."""

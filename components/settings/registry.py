@@ -36,40 +36,76 @@ class RegistrySettings(Group):
     PREFIX: ClassVar[str] = "registry"
 
     provider: str = setting(values.choice(*REGISTRY_PROVIDERS), "", derived=_provider)
-    """`ecr` or `oci`. Default: `oci` if an address is set and in `local`, else `ecr`."""
+    """With `ecr`, the stack creates the repositories in ECR.
+
+    With `oci`, it uses another registry.
+
+    Default: `oci` in `local` or if `registryAddress` is set; otherwise `ecr`.
+    """
     address: str = setting(
         values.registry_host, "", derived=lambda environment, _: _LOCAL if environment == "local" else ""
     )
-    """Host and port of an OCI registry. ECR's address follows from account and region."""
-    repository: str = setting(values.repository, "", derived=named(naming.functions_repository))
-    """Repository of functions' images."""
-    cache_repository: str = setting(values.repository, "", derived=named(naming.cache_repository))
-    """Repository of cached image layers."""
-    service_repository: str = setting(values.repository, "", derived=named(naming.service_repository))
-    """Repository of the platform's own image."""
-    push_address: str = setting(values.registry_host, "", variable="REGISTRY_PUSH_ADDRESS")
-    """Host and port for pushes from pods, if nodes use another `address`. Empty: `address`."""
-    insecure: bool = setting(values.flag, False, variable="REGISTRY_INSECURE")
-    """Whether an OCI registry speaks plain HTTP."""
-    kms_key_arn: str = setting(values.kms_key_arn, "")
-    """KMS key for ECR's encryption. Empty: ECR's own key."""
-    retention_days: int = setting(values.days, 0, variable="ECR_RETENTION_DAYS")
-    """When ECR deletes functions' images, in days after their push; 0: never.
+    """OCI only. Address of the registry.
 
-    ECR does not know which images run, and a function whose image is gone does not start on a new node.
+    Default: `{awsAccountId}.dkr.ecr.{awsRegion}.amazonaws.com` with ECR; `localhost:5001` in `local`.
+    """
+    repository: str = setting(values.repository, "", derived=named(naming.functions_repository))
+    """Repository for function images."""
+    cache_repository: str = setting(values.repository, "", derived=named(naming.cache_repository))
+    """Repository for cached build layers."""
+    service_repository: str = setting(values.repository, "", derived=named(naming.service_repository))
+    """Repository for the platform's own image."""
+    push_address: str = setting(values.registry_host, "", variable="REGISTRY_PUSH_ADDRESS")
+    """OCI only. Address at which pods reach the registry.
+
+    Set it if nodes use a different address, such as `localhost:5000`.
+
+    Default: the value of `registryAddress`.
+    """
+    insecure: bool = setting(values.flag, False, variable="REGISTRY_INSECURE")
+    """OCI only. Whether the registry uses plain HTTP."""
+    kms_key_arn: str = setting(values.kms_key_arn, "")
+    """ECR only. KMS key that encrypts the repositories.
+
+    Changing it replaces the repositories, which must be empty. In `dev`, they are emptied automatically.
+
+    Default: a key managed by ECR.
+    """
+    retention_days: int = setting(values.days, 0, variable="ECR_RETENTION_DAYS")
+    """ECR only. Days after the push until function images are deleted.
+
+    0 means never. ECR also deletes images that are in use, and such a function cannot start on a new node.
+    Prefer to delete only unused images.
     """
     cache_days: int = setting(values.within(1, 3650), 3, variable="ECR_CACHE_DAYS")
-    """Days after the push until ECR deletes cached layers."""
+    """ECR only. Days after the push until cached layers are deleted."""
     immutable: bool = setting(values.flag, True, variable="ECR_TAGS_IMMUTABLE")
-    """Whether ECR rejects a second image for a function's tag."""
+    """ECR only. Whether the tags of function images are immutable.
+
+    If they are, a rebuild of the same content gets a new tag.
+    """
     upstream: str = setting(values.registry_host, "")
-    """Upstream registry that ECR caches base images from. Empty: none."""
+    """ECR only. Registry whose base images ECR caches (pull-through cache), such as `public.ecr.aws`.
+
+    The names of cached images start with the stack output `base_images`.
+    """
     upstream_secret_arn: str = setting(values.secret_arn, "")
-    """Secrets Manager secret with the upstream's credentials. Empty: anonymous."""
+    """ECR only. Secrets Manager secret with the credentials for `registryUpstream`.
+
+    Required for Docker Hub (`registry-1.docker.io`), GitHub, GitLab, Azure and Chainguard.
+    """
     pull_config: pulumi.Output[str] | None = setting(SECRET, None)
-    """Docker config.json with credentials to pull images."""
+    """Docker `config.json` with credentials for pulling images, such as private base images.
+
+    It can also be used with ECR. Creates the Secret `knative-lambda-registry-pull`.
+    """
     push_config: pulumi.Output[str] | None = setting(SECRET, None)
-    """Docker config.json with credentials to push images. None: `pull_config`."""
+    """OCI only. Docker `config.json` with the credentials that builds use to push images.
+
+    Commands that run in a build can read them. Creates the Secret `knative-lambda-registry-push`.
+
+    Default: the value of `registryPullConfig`.
+    """
 
     def variables(self) -> dict[str, str]:
         """Return the service's environment variables. Those for new repositories are only for ECR."""
@@ -92,19 +128,19 @@ class RegistrySettings(Group):
             "registryPushConfig": self.push_config is not None,
         }
         return [
-            f"{key} is set and registryProvider is {ECR!r}, whose address follows from account and region and"
-            f" whose access is by IAM: remove the key, or set registryProvider to {OCI}"
+            f"{key} is set, but registryProvider is {ECR!r}, which derives its address from the account "
+            f"and region and uses IAM for access; remove the key, or set registryProvider to {OCI}"
             for key, found in given.items()
             if found
         ]
 
     def _upstream_problems(self) -> list[str]:
         if self.upstream_secret_arn and not self.upstream:
-            return ["registryUpstreamSecretArn is set without registryUpstream: set both, or neither"]
+            return ["registryUpstreamSecretArn is set without registryUpstream; set both, or neither"]
         if self.upstream.endswith(_WITH_LOGIN) and not self.upstream_secret_arn:
             return [
-                f"registryUpstream is {self.upstream!r}, which ECR can only read with credentials:"
-                " set registryUpstreamSecretArn, or use public.ecr.aws"
+                f"registryUpstream is {self.upstream!r}, which ECR can only read with credentials; set "
+                "registryUpstreamSecretArn, or use public.ecr.aws"
             ]
         return []
 
@@ -112,7 +148,8 @@ class RegistrySettings(Group):
         found = []
         if not self.address:
             found.append(
-                f"registryAddress is not set and registryProvider is {OCI!r}: set the registry's host[:port]"
+                f"registryAddress is required when registryProvider is {OCI!r}; set it to the registry's "
+                "host[:port]"
             )
         if self.upstream:
             found.append(

@@ -41,24 +41,49 @@ class ScanSettings(Group):
         derived=lambda environment, _: "" if environment == "local" else SCANNER_IMAGE,
         variable="SCAN_IMAGE",
     )
-    """Trivy's image. Empty: no scans."""
+    """Trivy image that scans function images.
+
+    It must contain `sh`. `none` disables scans. The default image is not used if `allowedRegistries` excludes
+    it.
+
+    Type: image reference, or `none`.
+    """
     builds: bool = setting(
         values.flag,
         True,
         derived=lambda _, given: bool(given.get("image") or given.get("severity")),
         variable="SCAN_BUILDS",
     )
-    """Whether builds scan their image, which takes longer. Default: if an image or a severity is set."""
+    """Whether each new image is scanned before it is rolled out.
+
+    The rollout waits for the scan.
+
+    Default: `true` if `scanImage` or `scanSeverity` is set.
+    """
     database: str = setting(values.image, "", variable="SCAN_DATABASE")
-    """Repository of the vulnerability database. Empty: Trivy's default."""
+    """Repository and tag of the vulnerability database, such as a nearby mirror.
+
+    Default: Trivy's default.
+    """
     timeout_seconds: int | None = setting(values.within(1, 3600), None, variable="SCAN_TIMEOUT_SECONDS")
-    """Maximum duration of a scan, in seconds. None: 300."""
+    """Maximum duration of a scan in seconds.
+
+    Default: `300`.
+    """
     severity: str = setting(values.choice(*SEVERITIES), "", variable="SCAN_SEVERITY")
-    """Lowest severity that blocks a rollout. Empty: findings block none."""
+    """Lowest severity of a finding that blocks the rollout of an image.
+
+    Default: none; findings do not block rollouts.
+    """
     ignore_unfixed: bool = setting(values.flag, False, variable="SCAN_IGNORE_UNFIXED")
-    """Whether only vulnerabilities with a fix count."""
+    """Whether to ignore vulnerabilities that have no fix."""
     missing: str = setting(values.choice(REFUSE, ALLOW), "", variable="SCAN_MISSING")
-    """Whether images without a scan are rolled out, if a severity is set. Empty: `refuse`."""
+    """Whether an image without a scan result is rejected (`refuse`) or rolled out (`allow`).
+
+    Applies only if `scanSeverity` is set.
+
+    Default: `refuse`.
+    """
 
     @property
     def of_builds(self) -> bool:
@@ -83,7 +108,7 @@ class ScanSettings(Group):
         found = []
         if self.severity and not self.image and self.missing != ALLOW:
             found.append(
-                f"scanSeverity is {self.severity!r} and scanImage is 'none', so every rollout would"
-                " be blocked: remove scanImage, or set scanMissing to allow"
+                f"scanSeverity is {self.severity!r} and scanImage is 'none', so every rollout would be "
+                "blocked; remove scanImage, or set scanMissing to allow"
             )
         return found

@@ -29,47 +29,88 @@ class ServiceSettings(Group):
     PREFIX: ClassVar[str] = "service"
 
     image: str = setting(values.image, "")
-    """Image of the service and the build monitor.
+    """Image of the control plane and the build monitor, built from `Dockerfile`.
 
-    Empty: `{environment}-latest` in the platform's repository.
+    Pin it by digest.
+
+    Default: the tag `{env}-latest` in `registryServiceRepository`.
     """
     replicas: int | None = setting(values.count, None)
-    """Minimum number of pods."""
+    """Minimum number of replicas.
+
+    With two or more, a PodDisruptionBudget allows only one to be unavailable.
+    """
     max_replicas: int | None = setting(values.count, None)
-    """Maximum number of pods. The autoscaler adds them by load."""
+    """Maximum number of replicas.
+
+    If it exceeds `serviceReplicas`, a HorizontalPodAutoscaler is created, which requires metrics-server. Its
+    targets are 70% of the CPU request (60% in `prd`) and 100% of the memory request.
+    """
     requests_millicores: int | None = setting(values.count, None)
-    """CPU request of a pod, in millicores."""
+    """CPU request of each replica in millicores."""
     requests_mib: int | None = setting(values.count, None)
-    """Memory request of a pod, in MiB."""
+    """Memory request of each replica in MiB."""
     limits_millicores: int | None = setting(values.count, None)
-    """CPU limit of a pod, in millicores."""
+    """CPU limit of each replica in millicores."""
     limits_mib: int | None = setting(values.count, None)
-    """Memory limit of a pod, in MiB."""
+    """Memory limit of each replica in MiB."""
     log_level: str = setting(
         values.choice(*LOG_LEVELS),
         "info",
         derived=lambda environment, _: _DEFAULT_LOG_LEVELS.get(environment, "info"),
         variable="LOG_LEVEL",
     )
-    """debug, info, warn or error."""
+    """Log level of the control plane."""
     passphrase: "pulumi.Output[str] | None" = setting(SECRET, None)
-    """Passphrase that encrypts secrets in functions' stacks. None: the stacks hold no secrets."""
+    """Passphrase that encrypts secrets in the stacks of functions.
+
+    These stacks currently contain no secrets. Creates the Secret `knative-lambda-state`.
+    """
     api_tokens: "pulumi.Output[str] | None" = setting(SECRET, None, lines=token)
-    """API tokens for functions and builds, one per line. None: the API is off."""
+    """API tokens, one per line, with permissions such as `read`, `deploy` and `approve`.
+
+    Creates the Secret `knative-lambda-api-tokens`.
+
+    Default: none; no client can use the API.
+    """
     console: bool = setting(values.flag, False, variable="CONSOLE")
-    """Whether holders of API tokens can use the console."""
+    """Whether the web console is enabled."""
     signature_keys: "pulumi.Output[str] | None" = setting(SECRET, None, lines=signature_key)
-    """Keys for signatures of external events, one per line. None: no signature is required."""
+    """Keys that verify the signatures of events from external senders.
+
+    Each line is `whsec_` followed by a key in base64. Creates the Secret `knative-lambda-signature-keys`.
+
+    Default: none; unsigned events are accepted.
+    """
     attestation_key: "pulumi.Output[str] | None" = setting(SECRET, None)
-    """Ed25519 key in PEM format that signs build attestations. None: they are not signed."""
+    """Ed25519 private key in PEM format that signs build attestations.
+
+    Generate it with `openssl genpkey -algorithm ed25519`. Creates the Secret
+    `knative-lambda-attestation-key`.
+
+    Default: none; attestations are unsigned.
+    """
     signed_paths: tuple[str, ...] = setting(values.choices(*EVENT_PATHS), (), variable="SIGNED_PATHS")
-    """Paths that require signed events. Empty: all but `/`, the path for Triggers."""
+    """Paths that accept only signed events when `serviceSignatureKeys` is set.
+
+    Over TLS, `/` is treated like `/events`.
+
+    Default: all event paths except `/`, which Triggers use.
+    """
     webhook_origins: tuple[str, ...] = setting(values.origins, (), variable="WEBHOOK_ORIGINS")
-    """Origins whose CloudEvents webhook handshake is accepted, or `*`. Empty: none."""
+    """Origins whose CloudEvents webhook handshake is accepted, such as `eventgrid.azure.net`."""
     source_rate: int | None = setting(values.count, None, variable="SOURCE_RATE")
-    """Maximum number of events per second from one source, for each pod. None: no limit."""
+    """Rate limit per event `source` and replica, in events per second.
+
+    Build results do not count.
+
+    Default: no limit.
+    """
     source_burst: int | None = setting(values.count, None, variable="SOURCE_BURST")
-    """Maximum burst of events from one source, for each pod. None: the service's default."""
+    """Burst size of `serviceSourceRate`, in events.
+
+    Default: `100`.
+    """
 
     def applied(self, capacity: Capacity) -> Capacity:
         """Return the environment's capacity with these settings applied."""
@@ -97,7 +138,8 @@ class ServiceSettings(Group):
             ("RequestsMib", whole.service.memory_requests, "LimitsMib", whole.service.memory_limits),
         )
         return [
-            f"service{low} is {least} and service{high} is {most}: raise the second or lower the first"
+            f"service{low} is {least} and service{high} is {most}: the first cannot exceed the second; "
+            "raise the second or lower the first"
             for low, least, high, most in pairs
             if least > most
         ]

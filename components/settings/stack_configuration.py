@@ -103,15 +103,32 @@ class PlatformSettings(Group):
     """One environment's configuration."""
 
     environment: str = setting(values.choice(*ENVIRONMENTS))
-    """local, dev, stg or prd. Default names of the namespace, the Broker and the buckets contain it."""
+    """Kind of environment.
+
+    It determines the defaults of the other keys, and the default names of the namespace, the Broker
+    (`knative-lambda-broker-{env}`) and the buckets.
+
+    Default: required.
+    """
     namespace: str = setting(values.label, derived=lambda environment, _: naming.namespace(environment))
-    """Namespace of all objects. Set it when a cluster has several environments of one kind."""
+    """Namespace of the platform and its functions.
+
+    Two environments of the same kind in one cluster need different namespaces.
+    """
     engine: str = setting(values.choice(*ENGINES), EMBEDDED, variable="PULUMI_ENGINE")
-    """Engine that updates functions, one of ENGINES."""
+    """Engine that applies the stacks of functions.
+
+    `automation-api` requires a `serviceImage` that contains the Pulumi CLI and its Kubernetes plugin.
+    """
     allowed_registries: tuple[str, ...] = setting(values.registries, ())
-    """Registries allowed for images of functions and builds. Default: the platform's own and REGISTRIES."""
+    """Registries from which function and build pods may pull images.
+
+    Admission policies reject all other images.
+
+    Default: the environment's registry, `ghcr.io/osscontainertools` and `ghcr.io/aquasecurity`.
+    """
     mesh: str = setting(values.choice(*MESHES), "")
-    """Service mesh of the namespace. Empty: none."""
+    """Service mesh that the namespace joins: Istio in ambient mode, or Linkerd with its CNI plugin."""
     access: AccessSettings
     aws: AwsSettings
     builds: BuildSettings
@@ -163,10 +180,10 @@ class PlatformSettings(Group):
         """Reject images that admission policies would block, and options whose counterpart is off."""
         found = [problem for name in GROUPS for problem in getattr(self, name).conflicts(self)]
         home = self.registry_address
-        elsewhere = "add its registry, or move the image to an allowed one"
+        elsewhere = "add its registry, or move the image to an allowed registry"
         remedies = {
-            f"functions' own images in {self.functions_image}": (
-                f"add {home}, or set registryAddress and registryRepository to where they are"
+            f"the function images in {self.functions_image}": (
+                f"add {home}, or set registryAddress and registryRepository to an allowed location"
             ),
             f"serviceImage {self.service_image}": elsewhere,
             f"buildExecutorImage {self.builds.executor_image}": elsewhere,
@@ -174,7 +191,8 @@ class PlatformSettings(Group):
             **{f"functionImageSources {source}": "add it" for source in self.functions.image_sources},
         }
         return found + [
-            f"allowedRegistries is {','.join(self.allowed_registries)!r}, which leaves out {image}: {remedy}"
+            f"allowedRegistries is {','.join(self.allowed_registries)!r}, which does not include {image}; "
+            f"{remedy}"
             for image, remedy in remedies.items()
             if self.capacity and not self._allows(image.rpartition(" ")[2])
         ]
@@ -229,16 +247,17 @@ class PlatformSettings(Group):
         A secret key among the plain texts is an error.
         """
         problems = [
-            f"{key} is no key of this project{_nearest(key)}: stacks/README.md lists them all"
+            f"unknown key {key}{_nearest(key)}; see docs/reference/stack-keys.md"
             for key in sorted(texts.keys() - KEYS.keys())
         ]
         problems += [
-            f"{key} is in plain text: set it with `pulumi config set --secret {key}`, and change it"
+            f"{key} is stored in plain text; rotate the value and set it with `pulumi config set --secret "
+            f"{key}`"
             for key in texts
             if key in KEYS and KEYS[key].is_secret
         ]
         if not texts.get("environment"):  # the only key without a default
-            problems.append(f"environment is not set: set it to one of {', '.join(ENVIRONMENTS)}")
+            problems.append(f"environment is not set; set it to one of {', '.join(ENVIRONMENTS)}")
         given, broken = _read(texts, secrets or {}, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
         environment = given[""].get("environment", "")

@@ -29,41 +29,72 @@ class StorageSettings(Group):
     PREFIX: ClassVar[str] = "storage"
 
     provider: str = setting(values.choice(*STORAGE_PROVIDERS), "", derived=_provider)
-    """`aws` or `s3-compatible`.
+    """With `aws`, the stack creates the buckets in S3.
 
-    Default: `s3-compatible` with an endpoint or a static key and in `local`, else `aws`.
+    With `s3-compatible`, it uses existing buckets.
+
+    Default: `s3-compatible` in `local` or if `storageEndpoint` or `storageAccessKeyId` is set; otherwise
+    `aws`.
     """
     endpoint: str = setting(values.url, "", variable="S3_ENDPOINT")
-    """URL of S3-compatible storage. Empty: AWS. Network policies allow builds and the service its port."""
+    """URL of the S3-compatible storage.
+
+    Network policies allow builds and the control plane to reach its port. For an address of the form
+    `{service}.{namespace}.svc`, the pods must listen on the same port as the Service.
+
+    Default: AWS S3.
+    """
     region: str = setting(values.storage_region, "", variable="AWS_REGION")
-    """Region of S3-compatible storage. Empty: `awsRegion`."""
+    """Region name that the S3-compatible storage expects, such as `auto` (Cloudflare R2), `fr-par` or
+    `us-west-004`.
+
+    Default: the value of `awsRegion`.
+    """
     path_style: bool = setting(values.flag, True, variable="S3_FORCE_PATH_STYLE")
-    """Whether URLs have the bucket in the path instead of the host name."""
+    """Whether the bucket name is part of the URL path.
+
+    Set it to `false` to put the bucket in the host name, as Alibaba OSS requires.
+    """
     access_key_id: str = setting(values.text, "")
-    """Access key id for S3-compatible storage. Empty: access by IAM role."""
+    """Access key ID for S3-compatible storage.
+
+    Set it together with `storageSecretAccessKey`. Creates the Secret `knative-lambda-storage`. If images are
+    in ECR, pods still use their IAM role for ECR.
+
+    Default: none; IAM roles are used.
+    """
     secret_access_key: pulumi.Output[str] | None = setting(SECRET, None)
-    """Secret access key for `access_key_id`."""
+    """Secret access key that belongs to `storageAccessKeyId`."""
     source_bucket: str = setting(values.bucket, "", derived=named(naming.source_bucket))
-    """Bucket of parsers' code."""
+    """Bucket for the source code of functions."""
     context_bucket: str = setting(values.bucket, "", derived=named(naming.context_bucket))
+    """Bucket for build contexts."""
     state_bucket: str = setting(values.bucket, "", derived=named(naming.state_bucket))
-    """Bucket of functions' stacks."""
+    """Bucket for the stacks of functions and the code of their revisions.
+
+    The stack output `state_url` contains its address.
+    """
     kms_key_arn: str = setting(values.kms_key_arn, "")
-    """KMS key for S3's encryption. Empty: S3's own key."""
+    """S3 only. KMS key that encrypts the buckets.
+
+    Its key policy must grant access to the roles that the stack creates.
+
+    Default: a key managed by S3.
+    """
     context_days: int = setting(values.count, 7)
-    """Days until S3 deletes a build context."""
+    """S3 only. Days after which build contexts are deleted."""
     version_days: int = setting(values.count, 30)
-    """Days until S3 permanently deletes replaced or deleted code and states."""
+    """S3 only. Days after which replaced or deleted versions of code and state are deleted permanently."""
     protect: bool = setting(values.flag, False, derived=lambda environment, _: environment in {"stg", "prd"})
-    """Whether Pulumi refuses to delete the buckets of code and states."""
+    """S3 only. Whether the source and state buckets are protected from deletion."""
 
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete static key, settings of another provider, and a bucket with two uses."""
         found = []
         if bool(self.access_key_id) != (self.secret_access_key is not None):
             found.append(
-                "storageAccessKeyId and storageSecretAccessKey belong together:"
-                " set both, or neither to use IAM roles"
+                "storageAccessKeyId and storageSecretAccessKey must be set together; set both, or "
+                "neither to use IAM roles"
             )
         foreign_to_aws = {
             "storageEndpoint": self.endpoint,
@@ -72,15 +103,16 @@ class StorageSettings(Group):
             "storageAccessKeyId": self.access_key_id,
         }
         found += [
-            f"{key} is {text!r} and storageProvider is {AWS!r}, which uses awsRegion and"
-            f" IAM roles: remove the key, or set storageProvider to {S3_COMPATIBLE}"
+            f"{key} is {text!r}, but storageProvider is {AWS!r}, which uses awsRegion and IAM roles; "
+            f"remove the key, or set storageProvider to {S3_COMPATIBLE}"
             for key, text in foreign_to_aws.items()
             if text and self.provider == AWS
         ]
         buckets = [self.source_bucket, self.context_bucket, self.state_bucket]
         if len(set(buckets)) < len(buckets):
             found.append(
-                f"storageSourceBucket, storageContextBucket and storageStateBucket are {', '.join(buckets)}:"
-                " contexts expire and states are overwritten, so use three different buckets"
+                "storageSourceBucket, storageContextBucket and storageStateBucket are "
+                f"{', '.join(buckets)}: build contexts expire and state files are overwritten, so use "
+                "three different buckets"
             )
         return found

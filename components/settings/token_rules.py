@@ -50,18 +50,21 @@ def token(line: str) -> TokenLine | None:
         return None
     found, *fields = _FIELDS.split(line)
     if len(found) < MIN_CHARACTERS:
-        raise BadLine(f"a token of {len(found)} characters; allowed: {MIN_CHARACTERS} or more")
+        raise BadLine(f"the token has {len(found)} characters; expected at least {MIN_CHARACTERS}")
     given = dict(field.split("=", 1) for field in fields)
     if len(given) != len(fields) or not given.keys() <= {"name", "rights"}:
-        raise BadLine("allowed after a token: name= and rights=, each once")
+        raise BadLine("only name= and rights= may follow a token, each at most once")
     name = given.get("name", "")
     rights = [right.strip() for right in given.get("rights", OPERATE).split(",")]
     if "name" in given and not _NAME.fullmatch(name):
-        raise BadLine("name: allowed are up to 63 letters, digits and . _ @ + -, not at its ends")
+        raise BadLine(
+            "name: expected up to 63 letters, digits and . _ @ + -, starting and ending with a "
+            "letter or digit"
+        )
     if not set(rights) <= RIGHTS.keys():
-        raise BadLine(f"rights: allowed are {', '.join(RIGHTS)}, separated by commas")
+        raise BadLine(f"rights: expected one or more of {', '.join(RIGHTS)}, separated by commas")
     if APPROVE in rights and not name:
-        raise BadLine("rights: `approve` needs a name=, because no one may approve their own plan")
+        raise BadLine("rights: `approve` requires name=, because users may not approve their own plans")
     return TokenLine(
         token=found, name=name, rights=frozenset(one for right in rights for one in RIGHTS[right])
     )

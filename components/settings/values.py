@@ -30,7 +30,7 @@ def accepted(accepts: Callable[[str], object], allowed: str) -> Callable[[str], 
 
     def read(value: str) -> str:
         if not accepts(value):
-            raise ValueError(f"give {allowed}")
+            raise ValueError(f"expected {allowed}")
         return value
 
     return read
@@ -56,41 +56,45 @@ def listed(accepts: Callable[[str], object], allowed: str) -> Callable[[str], tu
     return lambda value: tuple(accepted(accepts, allowed)(part.strip()) for part in value.split(","))
 
 
-def choice(*allowed: str) -> Callable[[str], str]:
-    """Return a parser that accepts one of these texts, in upper or lower case."""
-    spellings = {word.lower(): word for word in allowed}
+class choice:  # noqa: N801 - used like the parser functions
+    """Parses one of the allowed strings, ignoring case."""
 
-    def read(value: str) -> str:
+    def __init__(self, *allowed: str) -> None:
+        self.allowed = allowed
+
+    def __call__(self, value: str) -> str:
+        """Return the value in its declared spelling."""
+        spellings = {word.lower(): word for word in self.allowed}
         if value.lower() not in spellings:
-            raise ValueError(f"set it to one of {', '.join(allowed)}")
+            raise ValueError(f"expected one of {', '.join(self.allowed)}")
         return spellings[value.lower()]
 
-    return read
 
+class choices:  # noqa: N801 - used like the parser functions
+    """Parses a comma-separated list of the allowed strings."""
 
-def choices(*allowed: str) -> Callable[[str], tuple[str, ...]]:
-    """Return a parser for a comma-separated list of these texts."""
+    def __init__(self, *allowed: str) -> None:
+        self.allowed = allowed
 
-    def read(value: str) -> tuple[str, ...]:
-        found = tuple(part.strip() for part in value.split(",") if part.strip())
-        if not set(found) <= set(allowed):
-            raise ValueError(f"give one or several of {', '.join(allowed)}, separated by commas")
-        return tuple(dict.fromkeys(found))
-
-    return read
+    def __call__(self, value: str) -> tuple[str, ...]:
+        """Return the items without duplicates."""
+        items = tuple(part.strip() for part in value.split(",") if part.strip())
+        if not set(items) <= set(self.allowed):
+            raise ValueError(f"expected one or more of {', '.join(self.allowed)}, separated by commas")
+        return tuple(dict.fromkeys(items))
 
 
 def flag(value: str) -> bool:
     """Parse `true` or `false`."""
     if value not in {"true", "false"}:
-        raise ValueError("set it to true or false")
+        raise ValueError("expected true or false")
     return value == "true"
 
 
 def https_url(value: str) -> str:
     """Parse an absolute https URL, and remove slashes at its end."""
     if not _has_port(value) or not urlsplit(value).hostname or urlsplit(value).scheme != "https":
-        raise ValueError("give an absolute https URL, or leave it out")
+        raise ValueError("expected an absolute https URL")
     return value.rstrip("/")
 
 
@@ -106,14 +110,14 @@ class within:  # noqa: N801 - a reader like the others
     def __call__(self, value: str) -> int:
         """Return the number."""
         if not (re.fullmatch("[0-9]{1,20}", value) and self.least <= int(value) <= self.most):
-            usual = f"a whole number from {self.least} to {self.most}, or leave it out"
-            raise ValueError(f"give {self.allowed or usual}")
+            usual = f"an integer from {self.least} to {self.most}"
+            raise ValueError(f"expected {self.allowed or usual}")
         return int(value)
 
 
 count: Final = within(1, 100_000)
-days: Final = within(0, 3650, "a whole number of days from 1 to 3650, or 0 for never")
-interval: Final = within(0, 3600, "whole seconds from 0 (never) to 3600")
+days: Final = within(0, 3650, "a number of days from 1 to 3650, or 0 for never")
+interval: Final = within(0, 3600, "a number of seconds from 0 (never) to 3600")
 
 
 def percents(value: str) -> tuple[int, ...]:
@@ -121,7 +125,7 @@ def percents(value: str) -> tuple[int, ...]:
     parts = [part.strip() for part in value.split(",")]
     shares = tuple(int(part) if _SHARE.fullmatch(part) else 0 for part in parts)
     if 0 in shares or list(shares) != sorted(set(shares)):
-        raise ValueError("give percents from 1 to 99, rising, separated by commas, such as 10,50")
+        raise ValueError("expected increasing percentages from 1 to 99, separated by commas, such as 10,50")
     return shares
 
 
@@ -132,7 +136,7 @@ def registries(value: str) -> tuple[str, ...]:
     if wrong:
         listed = ", ".join(repr(part) for part in wrong)
         raise ValueError(
-            f"{listed} is not a registry: give host[:port][/prefix], several separated by commas"
+            f"{listed} is not a registry; expected a comma-separated list of host[:port][/prefix]"
         )
     return found
 
@@ -142,9 +146,9 @@ def cidr(value: str) -> str:
     try:
         network = str(ipaddress.ip_network(value))
     except ValueError as error:
-        raise ValueError("give a network such as 10.0.0.0/16 or 10.0.0.1/32") from error
+        raise ValueError("expected a CIDR range such as 10.0.0.0/16 or 10.0.0.1/32") from error
     if network in METADATA_ADDRESSES:
-        raise ValueError("this is the metadata service, which has the nodes' credentials: no pod reaches it")
+        raise ValueError("pods may not reach the metadata service, because it exposes the node's credentials")
     return network
 
 
@@ -158,31 +162,31 @@ def _has_port(address: str) -> bool:
 
 url: Final = accepted(
     lambda value: _URL.fullmatch(value) and _has_port(value) and urlsplit(value).hostname,
-    "an absolute http or https URL, or leave it out",
+    "an absolute http or https URL",
 )
 label: Final = matching(
-    r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", f"1 to {MAX_LABEL} lower-case letters, digits and inner hyphens"
+    r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", f"1 to {MAX_LABEL} lowercase letters, digits and inner hyphens"
 )
 """The name of a Kubernetes object: a DNS-1123 label."""
 image: Final = accepted(is_image, "[registry/]repository[:tag][@sha256:digest]")
 registry_host: Final = accepted(
     lambda value: "/" not in value and _REGISTRY.fullmatch(value) and _has_port(f"https://{value}"),
-    "host[:port] alone; put the path into the repositories' names",
+    "host[:port] without a path; put the path in the repository names",
 )
 repository: Final = matching(
     r"(?=.{1,256}\Z)[a-z0-9]+([._/-]+[a-z0-9]+)*",
-    "lower-case letters and digits, separated by '/', '-', '_' and '.', without a tag",
+    "lowercase letters and digits, separated by '/', '-', '_' and '.', without a tag",
 )
-bucket: Final = accepted(is_bucket, "3 to 63 lower-case letters, digits, inner hyphens and single dots")
+bucket: Final = accepted(is_bucket, "3 to 63 lowercase letters, digits, inner hyphens and single dots")
 storage_region: Final = matching(
     r"(?!\d+$)[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?",
-    "the region that the storage documents, such as auto or fr-par:"
-    " 1 to 63 letters, digits and inner hyphens, not digits alone",
+    "the storage provider's region name, such as auto or fr-par: 1 to 63 letters, digits and inner "
+    "hyphens, not only digits",
 )
 """Regions that S3 clients accept."""
 tenant: Final = matching(
     r"(?a)[\w!.*'()-]{1,150}(\|[\w!.*'()-]{1,150})*",
-    "the tenant's id, or several as one|two; allowed: letters, digits and !-_.*'()",
+    "a Loki tenant ID, or several as one|two, consisting of letters, digits and !-_.*'()",
 )
 origins: Final = listed(
     lambda part: part == "*" or _HOST.fullmatch(part),
@@ -190,28 +194,29 @@ origins: Final = listed(
 )
 sources: Final = listed(
     lambda part: part and part.isprintable() and "*" not in part[:-1],
-    "sources of events such as https://github.com/team/*, separated by commas, or * for all that"
-    " are no third party's",
+    "event sources such as https://github.com/team/*, separated by commas, or * for all sources that do "
+    "not belong to a tenant",
 )
-region: Final = matching(r"[a-z]{2,4}(-[a-z]+)+-\d+", "the name of a region such as us-west-2")
+region: Final = matching(r"[a-z]{2,4}(-[a-z]+)+-\d+", "a region name such as us-west-2")
 account_id: Final = matching(
-    r"\d{12}", "the account's twelve digits, in quotes: without them YAML reads a number"
+    r"\d{12}", "a 12-digit account ID in quotes; without quotes, YAML parses it as a number"
 )
 role_arn: Final = matching(
-    r"arn:aws[a-z-]*:iam::\d{12}:role/.+", "an IAM role such as arn:aws:iam::123456789012:role/name"
+    r"arn:aws[a-z-]*:iam::\d{12}:role/.+", "an IAM role ARN such as arn:aws:iam::123456789012:role/name"
 )
 oidc_provider_arn: Final = matching(
     r"arn:aws[a-z-]*:iam::\d{12}:oidc-provider/[^\s*?]+",
-    "a provider such as arn:aws:iam::123456789012:oidc-provider/oidc.eks.us-west-2.amazonaws.com/id/A1B2",
+    "an OIDC provider ARN such as "
+    "arn:aws:iam::123456789012:oidc-provider/oidc.eks.us-west-2.amazonaws.com/id/A1B2",
 )
 kms_key_arn: Final = matching(
     r"arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{12}:key/[A-Za-z0-9-]+",
-    "a key such as arn:aws:kms:us-west-2:123456789012:key/1234abcd-..., not an alias",
+    "a KMS key ARN such as arn:aws:kms:us-west-2:123456789012:key/1234abcd-..., not an alias",
 )
 """Policies need the key itself, so an alias is refused."""
 secret_arn: Final = matching(
     r"arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:\d{12}:secret:ecr-pullthroughcache/[^\s*?]+",
-    "a secret such as"
-    " arn:aws:secretsmanager:us-west-2:123456789012:secret:ecr-pullthroughcache/docker-hub-AbCdEf",
+    "a secret ARN such as "
+    "arn:aws:secretsmanager:us-west-2:123456789012:secret:ecr-pullthroughcache/docker-hub-AbCdEf",
 )
 """A secret of Secrets Manager with the name prefix that ECR requires."""

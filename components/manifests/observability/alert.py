@@ -16,7 +16,7 @@ WARNING: Final = "warning"
 
 NAME: Final = "{{ or $labels.name $labels.function }}"
 """The function that an alert is about."""
-GET: Final = "kn-lambda {{ if $labels.name }}get {{ $labels.name }}{{ else }}ls{{ end }}"
+GET: Final = "kn-lambda {{ if $labels.name }}describe {{ $labels.name }}{{ else }}ls{{ end }}"
 """The command that tells what is wrong with it."""
 _P = ParamSpec("_P")
 _T = TypeVar("_T")

@@ -99,7 +99,7 @@ def objectives(scope: Scope) -> Iterator[Objective]:
     yield Objective(
         name="events-availability",
         alert="EventsAvailabilityBudgetBurn",
-        title="Events do not fail",
+        title="Events are processed successfully",
         percent=scope.availability_percent,
         failed=_counted(scope.service(EVENTS, FAILED)),
         all=_counted(scope.service(EVENTS, ACCEPTED)),
@@ -112,7 +112,7 @@ def objectives(scope: Scope) -> Iterator[Objective]:
     yield Objective(
         name="events-latency",
         alert="EventsLatencyBudgetBurn",
-        title="Events are answered within 3 s",
+        title="Events receive a response within 3 s",
         percent=95,
         failed={window: f"{every[window]} - {within[window]}" for window in WINDOWS},
         all=every,
@@ -124,7 +124,7 @@ def objectives(scope: Scope) -> Iterator[Objective]:
     yield Objective(
         name="builds",
         alert="BuildsBudgetBurn",
-        title="Builds succeed, unless their code is at fault",
+        title="Builds succeed (excluding errors in function code)",
         percent=95,
         failed=_counted(scope.service("build_failures_total", f'reason!~"{theirs}"')),
         all={window: f"{ended[window]} - {users[window]}" for window in WINDOWS},
@@ -133,7 +133,7 @@ def objectives(scope: Scope) -> Iterator[Objective]:
     yield Objective(
         name="functions",
         alert="FunctionsBudgetBurn",
-        title="Calls of functions succeed",
+        title="Function invocations succeed",
         percent=99,
         failed=_summed(scope.ours(CALLS, FAILED_CALLS)),
         all=_summed(scope.ours(CALLS)),
@@ -200,8 +200,9 @@ def burn_alerts(scope: Scope, objective: Objective) -> Iterator[Alert]:
             when=f"({burning}) and {scope.ours(requests(urgency.guard), slo)} >= {_FEW}",
             lasts="2m" if urgency.severity == CRITICAL else "15m",
             severity=urgency.severity,
-            summary=f"{objective.title}: {{{{ $value | humanizePercentage }}}} do not;"
-            f" the objective allows {100 * objective.budget:g} %.",
+            summary=f'The objective "{objective.title}" is at risk: the error rate is '
+            f"{{{{ $value | humanizePercentage }}}}, and the error budget is "
+            f"{100 * objective.budget:g} %.",
             command=objective.command,
         )
 

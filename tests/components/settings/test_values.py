@@ -18,6 +18,7 @@ from tests.components.declaring import ROOT, configured, declare, parse
 from tests.components.every_key import EVERY_KEY, TABLE
 from tests.components.examples import ACCOUNT
 from tests.components.facts import at, variables
+from tests.docs.generate import stack_keys
 
 STACKS = ROOT / "stacks"
 SECRETS = {name: object() for name, key in KEYS.items() if key.is_secret}
@@ -240,6 +241,20 @@ def test_the_stack_files_are_where_the_project_says():
     assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS, "try"}
 
 
-def test_every_key_is_described_in_the_readme_and_no_other():
-    cells = re.findall(r"^\| (`[^|]+`) \|", (STACKS / "README.md").read_text(), re.MULTILINE)
-    assert {key for cell in cells for key in re.findall(r"`(\w+)`", cell)} == KEYS.keys()
+def test_reference_lists_every_key_once():
+    documented = re.findall(r"^\| `(\w+)` \|[^|]+\|[^|]+\|[^|]+\|$", stack_keys.render(), re.MULTILINE)
+    assert sorted(documented) == sorted(KEYS)
+
+
+@pytest.mark.parametrize(
+    ("key", "kind", "default"),
+    [
+        ("namespace", "Kubernetes name", "`knative-lambda-{env}`"),
+        ("tlsEnabled", "boolean", "local: `false`; dev, stg, prd: `true`"),
+        ("quotaBuilds", "integer, 1 to 100000", "dev: `5`; stg: `10`; prd: `20`"),
+        ("scanMissing", "one of `refuse`, `allow`", "`refuse`"),
+        ("gitopsToken", "secret", "none"),
+    ],
+)
+def test_reference_shows_type_and_default(key, kind, default):
+    assert f"| `{key}` | {kind} | {default} |" in stack_keys.render()

@@ -43,7 +43,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=often(failed, ended, "15m", above=0.1, few=_FEW),
         lasts="5m",
         severity=CRITICAL,
-        summary="{{ $value | humanizePercentage }} of builds fail, and not for their code.",
+        summary="{{ $value | humanizePercentage }} of builds are failing for reasons other than their code.",
         command="kn-lambda build ls",
     )
     yield Alert(
@@ -58,7 +58,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="BuildSlow",
         when=f"{quantile(0.95, buckets, '30m')} > {scope.build_seconds}",
         lasts="10m",
-        summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more.",
+        summary="The 95th percentile of build duration is {{ $value | humanizeDuration }}.",
         command="kn-lambda build ls",
     )
     active = scope.ours("kube_job_status_active", BUILD_JOBS)
@@ -74,7 +74,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="BuildsNearLimit",
         when=f"sum({active}) >= {0.9 * scope.builds:g}",
         lasts="10m",
-        summary=f"{{{{ $value }}}} builds run; there is room for {scope.builds}, further ones wait.",
+        summary=f"{{{{ $value }}}} builds are running. The limit is {scope.builds}, and additional builds "
+        "are queued.",
         command="kn-lambda build ls",
     )
     starts, done = f'event_type=~"{START_TYPES}"', f'event_type=~"{DONE_TYPES}"'
@@ -82,14 +83,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="BuildContextsFailing",
         when=_failing(scope, starts),
         lasts="5m",
-        summary="{{ $value | humanizePercentage }} of builds cannot be started.",
+        summary="{{ $value | humanizePercentage }} of builds are failing to start.",
         command=scope.log(),
     )
     yield Alert(
         name="BuildContextSlow",
         when=slow(scope, starts, "15m", seconds=15, few=_FEW),
         lasts="5m",
-        summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more to be started.",
+        summary="The 95th percentile of the time to start a build is {{ $value | humanizeDuration }}.",
         command="kn-lambda doctor",
     )
     yield Alert(
@@ -97,7 +98,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=_failing(scope, done),
         lasts="5m",
         severity=CRITICAL,
-        summary="{{ $value | humanizePercentage }} of finished builds cannot be rolled out.",
+        summary="{{ $value | humanizePercentage }} of completed builds are failing to deploy.",
         command=scope.log(),
     )
 

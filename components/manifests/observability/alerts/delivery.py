@@ -21,7 +21,7 @@ CONSUMERS = "rabbitmq_detailed_queue_consumers"
 BACKLOGS = ((CRITICAL, 1000, "5m"), (WARNING, 100, "10m"))
 """Severity of more than so many events that wait in a queue for so long."""
 
-_LETTERS = "kn-lambda dead ls"
+_LETTERS = "kn-lambda dlq ls"
 
 
 def dead_letters(scope: Scope) -> str:
@@ -61,7 +61,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"absent({nodes(scope)})",
         lasts="2m",
         severity=CRITICAL,
-        summary="RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered.",
+        summary="RabbitMQ is down: Prometheus cannot scrape any node. Events are neither accepted nor "
+        "delivered.",
         command=f"kubectl -n {scope.rabbitmq_namespace} get pods,events",
     )
     jobs = {
@@ -75,7 +76,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
             when=missing("component", answering),
             lasts="2m",
             severity=CRITICAL,
-            summary="No pod of {{ $labels.component }} answers Prometheus: the events for it may be lost.",
+            summary="Prometheus cannot scrape any pod of {{ $labels.component }}. Events sent to it may "
+            "be lost.",
             command=scope.pods("{{ $labels.component }}"),
         )
     events, broken = waiting(scope), scope.service("knative_lambda_broken_functions")
@@ -86,7 +88,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"{events} > 0 and on (queue) {_consumers(scope)} == 0 unless on (function) {broken}",
         lasts="2m",
         severity=CRITICAL,
-        summary="Nothing takes events from {{ $labels.queue }}; {{ $value }} wait.",
+        summary="Queue {{ $labels.queue }} has no consumer, and {{ $value }} events are waiting.",
         command=pods,
     )
     for severity, most, lasts in BACKLOGS:
@@ -96,7 +98,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
             when=f"{events} > {most} and on (function) vector(1)",
             lasts=lasts,
             severity=severity,
-            summary="{{ $value }} events wait in {{ $labels.queue }}.",
+            summary="{{ $value }} events are waiting in queue {{ $labels.queue }}.",
             command=pods,
         )
     yield Alert(
@@ -105,7 +107,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"sum(deriv({scope.broker(DEPTH, scope.dead_letter_queues)}[5m])) > 1",
         lasts="5m",
         severity=CRITICAL,
-        summary="{{ $value | humanize }} dead letters come a second.",
+        summary="{{ $value | humanize }} events per second are being dead-lettered.",
         command=_LETTERS,
     )
     depth = dead_letters(scope)
@@ -114,21 +116,22 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"{depth} > {scope.dead_letters}",
         lasts="10m",
         severity=CRITICAL,
-        summary="{{ $value }} dead letters wait.",
+        summary="{{ $value }} events are in the dead-letter queue.",
         command=_LETTERS,
     )
     yield Alert(
         name="DeadLettersTooOld",
         when=f"{depth} > 0",
         lasts="60m",
-        summary="There have been dead letters for an hour, the longest that one is to wait.",
+        summary="The dead-letter queue has not been empty for an hour, which is the longest that a dead "
+        "letter should wait.",
         command=_LETTERS,
     )
     yield Alert(
         name="DeadLettersPoison",
         when=f"max({scope.broker(DEPTH, scope.poison_queue)}) > 0",
         lasts="1m",
-        summary="{{ $value }} events died again after every replay; no further one is tried.",
+        summary="{{ $value }} events failed on every replay and will not be retried again.",
         command=f"{_LETTERS} --poison",
     )
     # For five failures in half an hour, or in the time of six passes if that is longer.
@@ -139,7 +142,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="DeadLetterReplaysFail",
         when=f"{increase(refused, f'{minutes}m')} + {increase(held, f'{minutes}m')} >= 5",
         lasts="5m",
-        summary=f"{{{{ $value | humanize }}}} replays or passes in {minutes} minutes came to nothing.",
+        summary=f"{{{{ $value | humanize }}}} dead-letter replays or replay passes failed in the last "
+        f"{minutes} minutes.",
         command=_LETTERS,
     )
     yield Alert(

@@ -32,14 +32,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="FunctionErrorRateHigh",
         when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {many}",
         lasts="5m",
-        summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
+        summary=f"{{{{ $value }}}} invocations of {NAME} failed in the last 10 minutes.",
         command=GET,
     )
     yield Alert(
         name="FunctionDoesNotWork",
         when=_named(scope.service("knative_lambda_broken_functions")),
         lasts="2m",
-        summary=f"{NAME} does not work: its revision does not start, or nothing reaches it.",
+        summary=f"{NAME} is unavailable: its revision does not start, or events cannot reach it.",
         command=GET,
     )
     failing = scope.service(FAILING, _OF_FUNCTIONS)
@@ -47,7 +47,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="FunctionEventsFail",
         when=f"max by (function, name, event_type) ({failing})",
         lasts="10m",
-        summary=f"Events of type {{{{ $labels.event_type }}}} for {NAME} fail again and again.",
+        summary=f"Events of type {{{{ $labels.event_type }}}} for {NAME} are failing repeatedly.",
         command=scope.log("{{ $labels.event_type }}.*error"),
     )
     yield Alert(
@@ -55,7 +55,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"count({_named(scope.service('knative_lambda_unknown_functions'))})",
         lasts="2m",
         severity=CRITICAL,
-        summary="The state has lost {{ $value }} functions that run: their calls and deployments fail.",
+        summary="{{ $value }} running functions are missing from the state store. Their invocations and "
+        "deployments fail.",
         command="kn-lambda doctor",
     )
     events = f"sum by (function) ({waiting(scope)})"
@@ -69,7 +70,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
             when=f"({named}) > {most} unless on (function) vector(1)",
             lasts=lasts,
             severity=severity,
-            summary=f"{{{{ $value }}}} events wait for {NAME}, which takes them more slowly than they come.",
+            summary=f"{{{{ $value }}}} events are queued for {NAME}, which processes them more slowly "
+            "than they arrive.",
             command=GET,
         )
     # For a median in the last bucket, whose bound a quantile never exceeds.
@@ -79,7 +81,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="ParserConsistentlySlow",
         when=f"{share(within, rate(scope.ours(f'{name}_count'), '10m', *by))} < 0.5",
         lasts="10m",
-        summary=f"Most calls of {NAME} take longer than {_SLOW_SECONDS} seconds.",
+        summary=f"Most invocations of {NAME} take longer than {_SLOW_SECONDS} seconds.",
         command=GET,
     )
     started = scope.ours("knative_lambda_function_cold_start_seconds")
@@ -99,14 +101,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         # Repaired drift has been counted as drift before.
         when=f"{looks('drifted')} - {looks('healed')} >= 1",
         lasts="0m",
-        summary="Functions are not as they were deployed: somebody has changed their objects.",
+        summary="Functions have drifted: their Kubernetes objects were modified after deployment.",
         command=scope.log("a function has drifted"),
     )
     yield Alert(
         name="DriftChecksFailing",
         when=f"{looks('failed')} >= 3",
         lasts="10m",
-        summary="Functions cannot be looked at for drift, or not be healed.",
+        summary="Drift detection or drift correction is failing.",
         command=scope.log("drift cannot be looked for"),
     )
 

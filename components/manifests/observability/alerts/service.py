@@ -40,7 +40,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"absent({scope.service('up')} == 1)",
         lasts="2m",
         severity=CRITICAL,
-        summary="No pod of the automation service answers Prometheus: events are not carried out.",
+        summary="The control plane is down: Prometheus cannot scrape any of its pods. Events are not "
+        "processed.",
         command=scope.pods("service"),
     )
     yield Alert(
@@ -48,7 +49,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"min by (dependency) ({scope.service('knative_lambda_dependency_up')}) == 0",
         lasts="1m",
         severity=CRITICAL,
-        summary="The automation service cannot reach {{ $labels.dependency }}.",
+        summary="The control plane cannot reach {{ $labels.dependency }}.",
         command=scope.log(),
     )
     requests, errors = "http_requests_total", "errors_total"
@@ -59,7 +60,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="HttpErrorRateHigh",
         when=often(ours, asked, "5m", above=0.05, few=_TRIES),
         lasts="5m",
-        summary="{{ $value | humanizePercentage }} of requests are answered with a server error.",
+        summary="{{ $value | humanizePercentage }} of requests return a server error.",
         command=scope.log(),
     )
     failed, answered = scope.service(EVENTS, FAILED), scope.service(EVENTS, ACCEPTED)
@@ -69,29 +70,31 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"{failing} and on () {scope.several_fail()}",
         lasts="5m",
         severity=CRITICAL,
-        summary="{{ $value | humanizePercentage }} of events of type {{ $labels.event_type }} fail.",
+        summary="{{ $value | humanizePercentage }} of events of type {{ $labels.event_type }} are failing.",
         command=scope.log(),
     )
     yield Alert(
         name="PoisonMessageDetected",
         when=f"{rate(scope.service(EVENTS, REFUSED), '5m', 'event_type')} > 0.1",
         lasts="1m",
-        summary="Events of type {{ $labels.event_type }} are refused, {{ $value | humanize }} a second.",
-        command="kn-lambda dead ls",
+        summary="Events of type {{ $labels.event_type }} are being rejected at {{ $value | humanize }} "
+        "per second.",
+        command="kn-lambda dlq ls",
     )
     withheld = scope.service("knative_lambda_withheld_events_total", 'third_party="none"')
     yield Alert(
         name="EventsWithheld",
         when=f"{increase_since_birth(withheld, '15m', 'event_type')} > 0",
         lasts="0m",
-        summary="{{ $value }} events {{ $labels.event_type }} were lost: they have no thirdpartyid.",
+        summary="{{ $value }} events of type {{ $labels.event_type }} were dropped because they have no "
+        "thirdpartyid.",
         command=scope.log("an event starts nothing"),
     )
     yield Alert(
         name="EventProcessingTimeout",
         when=f"{rate(scope.service('knative_lambda_event_timeouts_total'), '5m')} > 0.1",
         lasts="2m",
-        summary="{{ $value | humanize }} events a second are not done in their request's time.",
+        summary="{{ $value | humanize }} events per second exceed the request timeout.",
         command=scope.log("late work"),
     )
     posted = scope.service(requests, _POST)
@@ -100,7 +103,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="EventsRateLimited",
         when=f"{share(rate(limited, '5m'), rate(posted, '5m'))} > 0.2",
         lasts="5m",
-        summary="{{ $value | humanizePercentage }} of events are sent back for want of room.",
+        summary="{{ $value | humanizePercentage }} of events are rejected because the control plane is "
+        "at capacity.",
         command=scope.log("rate_limit_exceeded"),
     )
     yield Alert(
@@ -108,7 +112,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=slow(scope, OWN_TIME, "5m", seconds=10, few=_FEW),
         lasts="5m",
         severity=CRITICAL,
-        summary="The slowest 5 % of events take {{ $value | humanizeDuration }} or more.",
+        summary="The 95th percentile of event processing time is {{ $value | humanizeDuration }}.",
         command="kn-lambda doctor",
     )
     waiting = f"{scope.service('async_job_queue_depth')} + {scope.service('async_jobs_active')}"
@@ -116,7 +120,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="EventQueueNearlyFull",
         when=f"max(({waiting}) / {scope.service('knative_lambda_queue_limit')}) > 0.8",
         lasts="5m",
-        summary="A pod's queue is {{ $value | humanizePercentage }} full; what is too much is sent back.",
+        summary="A pod's event queue is {{ $value | humanizePercentage }} full. Events are rejected when "
+        "it is full.",
         command=scope.pods("service"),
     )
     pods = f'pod=~"{SERVICE_PODS}"'
@@ -140,7 +145,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="OutboxStuck",
         when=f"max({scope.service('knative_lambda_outbox_age_seconds')}) > 300",
         lasts="5m",
-        summary="An event has waited for {{ $value | humanizeDuration }}: its sink takes none.",
+        summary="An outgoing event has been pending for {{ $value | humanizeDuration }} because its sink "
+        "is not accepting events.",
         command=scope.log("an event could not be sent"),
     )
     given_up = scope.service("knative_lambda_outbox_events_total", 'outcome="refused"')
@@ -148,7 +154,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="OutboxEventsRefused",
         when=f"{increase(given_up, '15m', 'kind')} > 0",
         lasts="0m",
-        summary="{{ $value | humanize }} events of {{ $labels.kind }} were given up: their sink refused.",
+        summary="{{ $value | humanize }} outgoing events of kind {{ $labels.kind }} were dropped because "
+        "their sink rejected them.",
         command=scope.log("an event was refused and is given up"),
     )
     expired = scope.service("knative_lambda_gated_plans_total", 'outcome="expired"')
@@ -156,14 +163,15 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="GatedPlansExpire",
         when=f"{increase(expired, '1d')} > 0",
         lasts="0m",
-        summary="{{ $value | humanize }} plans expired in a day: nobody approved or rejected them.",
+        summary="{{ $value | humanize }} plans expired in the last 24 hours without being approved or "
+        "rejected.",
         command="kn-lambda ls",
     )
     yield Alert(
         name="DurableRunsOverdue",
         when=f"max({scope.service('knative_lambda_durable_overdue_runs')}) > 0",
         lasts="5m",
-        summary="{{ $value }} runs of durable functions were to go on, and have not.",
+        summary="{{ $value }} durable runs are overdue and have not resumed.",
         command=scope.log("a durable run is looked after again later"),
     )
     runs = total(scope.service("knative_lambda_durable_runs_total"))
@@ -171,14 +179,15 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="DurableStorageUnsafe",
         when=f"max({scope.service('knative_lambda_durable_storage_unsafe')}) > 0 and {runs} > 0",
         lasts="0m",
-        summary="Durable functions run on a storage that may lose their steps.",
+        summary="Durable functions are using storage that may lose their steps.",
         command=scope.log("no new durable functions"),
     )
     yield Alert(
         name="StateStorageUnsafe",
         when=f"max({scope.service('knative_lambda_state_storage_unsafe')}) > 0",
         lasts="0m",
-        summary="Only locks keep replicas from overwriting each other's records of functions.",
+        summary="The state store lacks working conditional writes. Only locks prevent replicas from "
+        "overwriting each other's function records.",
         command=scope.log("stacks use locks"),
     )
     # For metrics of others without which alerts would be silent for ever.
@@ -192,6 +201,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="MetricsMissing",
         when=f"{missing('source', cluster)} or ({of_rabbitmq})",
         lasts="5m",
-        summary="Prometheus has no metrics of {{ $labels.source }}: the alerts that need them cannot fire.",
+        summary="Prometheus has no metrics from {{ $labels.source }}. Alerts that depend on them cannot "
+        "fire.",
         command="kubectl get servicemonitors --all-namespaces --show-labels",
     )

@@ -20,14 +20,14 @@ from components.manifests.observability.promql import (
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
 PRICES = {
-    "core_hour": ("US$ for a core, an hour", str(CORE_HOUR)),
-    "gib_hour": ("US$ for a GiB, an hour", str(GIB_HOUR)),
+    "core_hour": ("US$ per core-hour", str(CORE_HOUR)),
+    "gib_hour": ("US$ per GiB-hour", str(GIB_HOUR)),
 }
 
 PARTS = {
     "functions": FUNCTION_PODS,
     "builds": BUILD_PODS,
-    "automation service": SERVICE_PODS,
+    "control plane": SERVICE_PODS,
     "delivery": DISPATCHER_PODS,
 }
 _ALL = ".+"
@@ -38,7 +38,7 @@ def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
         Row("Cost", _costs(scope)),
-        Row("What is held and what is used", _use(scope)),
+        Row("Requests and usage", _use(scope)),
         Row("Quota", _quota(scope)),
     )
     return Dashboard(key="cost", title="Cost", inputs=PRICES, rows=rows)
@@ -59,25 +59,28 @@ def hourly(scope: Scope, pods: str) -> str:
 
 def _costs(scope: Scope) -> Iterator[Panel]:
     month = f"{HOURS_IN_A_MONTH} * {hourly(scope, _ALL)}"
-    about = "What running pods are guaranteed; not storage, traffic, RabbitMQ or control planes."
-    yield stat("A month at this rate", month, about, unit="currencyUSD", width=4)
+    about = (
+        "Based on the resource requests of running pods. Excludes storage, traffic, RabbitMQ and the "
+        "control planes of Kubernetes and Knative."
+    )
+    yield stat("Projected monthly cost", month, about, unit="currencyUSD", width=4)
     per_call = f"1000 * avg_over_time({hourly(scope, FUNCTION_PODS)}[1h:5m])"
     calls = f"sum(sum_over_time({scope.ours(CALLS)}[1h:5m]))"
-    yield stat("1000 calls of functions", f"{per_call} / ({calls} > 0)", unit="currencyUSD", width=4)
+    yield stat("Cost per 1,000 invocations", f"{per_call} / ({calls} > 0)", unit="currencyUSD", width=4)
     parts = {part: f"{hourly(scope, pods)} or vector(0)" for part, pods in PARTS.items()}
-    yield graph("Cost an hour, by part", parts, unit="currencyUSD", stacked=True, width=16)
+    yield graph("Hourly cost by component", parts, unit="currencyUSD", stacked=True, width=16)
 
 
 def _use(scope: Scope) -> Iterator[Panel]:
     cores = rate(scope.ours("container_cpu_usage_seconds_total", CONTAINERS), NOW)
-    yield graph("Cores", {"held": requested(scope, _ALL, "cpu"), "used": cores})
+    yield graph("Cores", {"requested": requested(scope, _ALL, "cpu"), "used": cores})
     memory = f"sum({scope.ours('container_memory_working_set_bytes', CONTAINERS)})"
-    yield graph("Memory", {"held": requested(scope, _ALL, "memory"), "used": memory}, unit="bytes")
+    yield graph("Memory", {"requested": requested(scope, _ALL, "memory"), "used": memory}, unit="bytes")
     built = rate(scope.ours("container_cpu_usage_seconds_total", 'container="kaniko"'), NOW)
-    yield graph("CPU of builds", {"executors": f"{built} or vector(0)"}, "Seconds of CPU, each second.")
+    yield graph("Build CPU usage", {"executors": f"{built} or vector(0)"}, "CPU seconds per second.")
 
 
 def _quota(scope: Scope) -> Iterator[Panel]:
     used, hard = (scope.ours("kube_resourcequota", f'type="{kind}"') for kind in ("used", "hard"))
     shares = {"{{resource}}": f"max by (resource) ({used}) / max by (resource) ({hard} > 0)"}
-    yield graph("Used of the quota", shares, unit="percentunit", kind="bargauge", steps=(0.8, 0.95), width=24)
+    yield graph("Quota usage", shares, unit="percentunit", kind="bargauge", steps=(0.8, 0.95), width=24)

@@ -14,8 +14,8 @@ _MOST = 10
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
-        Row("Calls", _calls(scope)),
-        Row("Starts and instances", _instances(scope)),
+        Row("Invocations", _calls(scope)),
+        Row("Cold starts and replicas", _instances(scope)),
         Row("Pods", [usage(scope, FUNCTION_PODS, "pod", width=12) for usage in (cores, memory)]),
         Row("Logs", logs(scope, FUNCTION_PODS, "functions", message="message")),
     )
@@ -28,47 +28,47 @@ def _top(expr: str) -> dict[str, str]:
 
 def _calls(scope: Scope) -> Iterator[Panel]:
     calls = total(scope.ours(CALLS), "function")
-    about = "Over five minutes, the first calls of an instance included."
-    yield rates(f"Calls, the {_MOST} functions with most", _top(f"{calls} / 300 > 0"), about)
+    about = "Averaged over 5 minutes. Includes the first invocations of each replica."
+    yield rates(f"Invocations (top {_MOST} functions)", _top(f"{calls} / 300 > 0"), about)
     worst = _top(share(total(scope.ours(CALLS, FAILED_CALLS), "function"), calls))
-    title = f"Share of calls that fail, the {_MOST} worst functions"
+    title = f"Error rate (top {_MOST} functions)"
     yield graph(title, worst, unit="percentunit", steps=(0.01,))
     errors = rate(scope.ours("knative_lambda_function_errors_total"), NOW, "error_type")
     yield rates("Errors by type", {"{{error_type}}": errors})
     failed = f"max by (name) ({scope.service('knative_lambda_failed_calls')})"
-    about = "As the service knows them: each event once, also where the process has ended."
-    yield graph("Calls that failed in ten minutes", {"{{name}}": failed}, about)
+    about = (
+        "As recorded by the control plane. Each event counts once, even if the function's process crashed."
+    )
+    yield graph("Failed invocations in the last 10 minutes", {"{{name}}": failed}, about)
     slow = quantile(0.95, scope.ours("knative_lambda_function_duration_seconds_bucket"), NOW, "function")
-    yield graph(f"95 % of calls within, the {_MOST} slowest functions", _top(slow), unit="s")
+    yield graph(f"p95 latency ({_MOST} slowest functions)", _top(slow), unit="s")
     running = total(scope.ours("knative_lambda_function_in_flight"), "function")
-    yield graph("Calls that are running", {"{{function}}": running}, stacked=True)
+    yield graph("Invocations in progress", {"{{function}}": running}, stacked=True)
 
 
 def _instances(scope: Scope) -> Iterator[Panel]:
     started = scope.ours("knative_lambda_function_cold_start_seconds")
     fresh = f"count by (function) (present_over_time({started}[1h]) unless {started} offset 1h)"
-    yield graph("Cold starts in an hour", {"{{function}}": fresh}, stacked=True, width=6)
+    yield graph("Cold starts per hour", {"{{function}}": fresh}, stacked=True, width=6)
     longest = {"{{function}}": f"max by (function) ({started})"}
-    yield graph(
-        "Longest start, from the process to its first request", longest, unit="s", steps=(10,), width=6
-    )
+    yield graph("Longest startup time", longest, unit="s", steps=(10,), width=6)
     running, waiting = (
         total(scope.ours("kube_pod_status_phase", f'pod=~"{FUNCTION_PODS}"', phase)) + " or vector(0)"
         for phase in ('phase="Running"', 'phase="Pending"')
     )
-    yield graph("Instances", {"running": running, "waiting for a node or an image": waiting}, width=6)
-    yield graph(
-        "Functions", {"functions": counted(scope, "used"), "room for": counted(scope, "hard")}, width=6
-    )
+    yield graph("Replicas", {"running": running, "waiting for a node or an image": waiting}, width=6)
+    yield graph("Functions", {"functions": counted(scope, "used"), "limit": counted(scope, "hard")}, width=6)
     starts = {}
     for until in ("ready", "first_call"):
         seen = scope.ours("knative_lambda_function_start_duration_seconds_bucket", f'until="{until}"')
         # Each instance has a single start before its first scrape, which `rate` would miss.
         buckets = f"sum by (le) (max_over_time({seen}[1h]))"
         for part in (0.5, 0.95):
-            starts[f"{part:.0%} {until.replace('_', ' ')}"] = f"histogram_quantile({part}, {buckets})"
-    about = "From the process to readiness and to the first call; every instance counts once."
-    yield graph("Cold starts: half and 95 % within, over an hour", starts, about, unit="s", width=24)
+            starts[f"p{100 * part:g} {until.replace('_call', ' invocation')}"] = (
+                f"histogram_quantile({part}, {buckets})"
+            )
+    about = "Time from process start to readiness and to the first invocation. Each replica counts once."
+    yield graph("Cold start duration (p50 and p95 over 1 hour)", starts, about, unit="s", width=24)
 
 
 def counted(scope: Scope, kind: str) -> str:

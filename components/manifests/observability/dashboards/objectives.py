@@ -22,17 +22,23 @@ def plan(scope: Scope) -> Dashboard:
 
 
 def _panels(scope: Scope, promise: Objective) -> Iterator[Panel]:
-    title, left = f"Budget left of {PERIOD}", budget_left(promise, scope.namespace)
-    about = "Below 0 the promise is broken. An hour counts the same whatever happened in it."
+    title, left = f"Error budget remaining ({PERIOD})", budget_left(promise, scope.namespace)
+    about = (
+        "A value below 0 means that the objective is missed. Every hour has the same weight, "
+        "regardless of traffic."
+    )
     yield stat(title, left, about, unit="percentunit", steps=(0, 0.25), good_above=True, width=4)
     slo = f'slo="{promise.name}"'
     allowed = scope.ours(BUDGET, slo)
-    shares = {"over an hour": scope.ours(ratio("1h"), slo), "allowed": allowed}
-    yield graph("Share that fails", shares, unit="percentunit", width=10)
+    shares = {"over 1h": scope.ours(ratio("1h"), slo), "allowed": allowed}
+    yield graph("Error rate", shares, unit="percentunit", width=10)
     speeds = {
         f"over {burn.long}": f"{scope.ours(ratio(burn.long), slo)} / on (namespace, slo) {allowed}"
         for urgency in URGENCIES
         for burn in urgency.burns
     }
-    about = "1 uses the budget up in exactly its period; alerts begin at 14.4, 6, 3 and 1."
+    about = (
+        "A burn rate of 1 uses up the error budget in exactly one period. The alert thresholds are "
+        "14.4, 6, 3 and 1."
+    )
     yield graph("Burn rate", speeds, about, steps=(1, 14.4), width=10)

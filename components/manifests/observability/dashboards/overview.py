@@ -35,10 +35,10 @@ _ABOUT = "name, queue, event_type, dependency, component, source, pod"
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
-        Row("Now", _now(scope)),
+        Row("Current status", _now(scope)),
         Row("Events", _events(scope)),
-        Row("Automation service", _service(scope)),
-        Row("Logs", logs(scope, SERVICE_PODS, "the automation service")),
+        Row("Control plane", _service(scope)),
+        Row("Logs", logs(scope, SERVICE_PODS, "the control plane")),
     )
     return Dashboard(key="overview", title="Overview", rows=rows)
 
@@ -46,17 +46,19 @@ def plan(scope: Scope) -> Dashboard:
 def _now(scope: Scope) -> Iterator[Panel]:
     firing = f'ALERTS{{alertstate="firing",platform="knative-lambda",environment="{scope.environment}"}}'
     alerts = {"": f"group by (alertname, severity, {_ABOUT}) ({firing})"}
-    about = "What fires now. Alerting, Alert rules has each one's text, with the next command."
+    about = (
+        "Alerts that are firing. For each alert's summary and suggested command, see Alerting > Alert rules."
+    )
     yield graph("Alerts", alerts, about, kind="table", width=24)
-    yield stat("Pods that answer", f"count({scope.service('up')} == 1)", steps=(1,), good_above=True, width=3)
+    yield stat("Pods up", f"count({scope.service('up')} == 1)", steps=(1,), good_above=True, width=3)
     yield stat("Events", rate(scope.service(EVENTS), "5m"), unit="reqps", width=3)
     failing = share(rate(scope.service(EVENTS, FAILED), "5m"), rate(scope.service(EVENTS, ACCEPTED), "5m"))
     yield stat(
-        "Events that fail", f"{failing} or vector(0)", unit="percentunit", steps=(0.001, 0.01), width=3
+        "Event error rate", f"{failing} or vector(0)", unit="percentunit", steps=(0.001, 0.01), width=3
     )
     within = quantile(0.95, scope.service(EVENT_SECONDS, OWN_TIME), "5m")
-    yield stat("95 % of events within", within, unit="s", steps=(3, 10), width=3)
-    yield stat("Events that wait", f"sum({waiting(scope)})", steps=(100, 1000), width=3)
+    yield stat("Event latency (p95)", within, unit="s", steps=(3, 10), width=3)
+    yield stat("Queued events", f"sum({waiting(scope)})", steps=(100, 1000), width=3)
     building = scope.ours("kube_job_status_active", BUILD_JOBS)
     yield stat("Builds running", f"sum({building}) or vector(0)", width=3)
     yield stat("Functions", counted(scope, "used"), width=3)
@@ -66,36 +68,38 @@ def _now(scope: Scope) -> Iterator[Panel]:
 def _events(scope: Scope) -> Iterator[Panel]:
     events = scope.service(EVENTS)
     yield rates("Events by type", {"{{event_type}}": f"{rate(events, NOW, 'event_type')} > 0"})
-    about = "Refused: the sender's fault. Limited: beyond its rate. Failed: our fault."
+    about = "refused: client error. limited: rate limit exceeded. failed: platform error."
     yield rates("Events by outcome", {"{{outcome}}": rate(events, NOW, "outcome")}, about)
     times = quantiles(scope.service(EVENT_SECONDS), NOW, 0.5, 0.95, 0.99)
-    yield graph("Time until the answer", times, unit="s", steps=(3, 10))
+    yield graph("Response time", times, unit="s", steps=(3, 10))
     posted = scope.service("http_requests_total", 'method="POST"')
     yield rates("Requests by status", {"{{status}}": rate(posted, NOW, "status")})
     yield rates("Errors by type", {"{{error_type}}": rate(scope.service("errors_total"), NOW, "error_type")})
     others = {
         "skipped as duplicates": rate(scope.service("duplicate_events_skipped_total"), NOW),
         "timed out": rate(scope.service("knative_lambda_event_timeouts_total"), NOW),
-        "beyond the rate: {{limit_type}}": rate(
-            scope.service("rate_limit_rejected_total"), NOW, "limit_type"
-        ),
+        "rate limited: {{limit_type}}": rate(scope.service("rate_limit_rejected_total"), NOW, "limit_type"),
     }
-    about = "Had been carried out before; not done in time; more than may be asked for."
-    yield graph("Repeated, timed out, beyond a rate", others, about, unit="reqps")
+    about = "Events that were already processed, did not finish in time, or exceeded a rate limit."
+    yield graph("Duplicate, timed out and rate-limited events", others, about, unit="reqps")
 
 
 def _service(scope: Scope) -> Iterator[Panel]:
     queue = {
         "waiting": f"sum({scope.service('async_job_queue_depth')})",
-        "worked on": f"sum({scope.service('async_jobs_active')})",
+        "in progress": f"sum({scope.service('async_jobs_active')})",
         "limit": f"sum({scope.service('knative_lambda_queue_limit')})",
     }
     yield graph("Queue", queue)
     yield cores(scope, SERVICE_PODS, "pod")
     yield memory(scope, SERVICE_PODS, "pod")
     up = f"min by (dependency) ({scope.service('knative_lambda_dependency_up')})"
-    yield graph("Dependencies", {"{{dependency}}": up}, "1: answered when readiness was last asked for.")
+    yield graph(
+        "Dependencies",
+        {"{{dependency}}": up},
+        "1 means that the dependency responded to the last readiness check.",
+    )
     versions = f"count by (version) ({scope.service('knative_lambda_build_info')})"
     yield graph("Versions", {"{{version}}": versions}, stacked=True)
     restarts = increase(scope.ours("kube_pod_container_status_restarts_total"), "1h", "pod")
-    yield graph("Restarts in an hour", {"{{pod}}": f"{restarts} > 0"})
+    yield graph("Restarts per hour", {"{{pod}}": f"{restarts} > 0"})

@@ -10,18 +10,18 @@ NOW = "$__rate_interval"
 def cores(scope: Scope, pods: str, by: str, *, width: int = 8) -> Panel:
     """Return the panel of the pods' CPU usage. `pods` is a regular expression of their names."""
     used = scope.ours("container_cpu_usage_seconds_total", f'pod=~"{pods}"', CONTAINERS)
-    return graph("CPU used, in cores", {f"{{{{{by}}}}}": rate(used, NOW, by)}, width=width)
+    return graph("CPU usage (cores)", {f"{{{{{by}}}}}": rate(used, NOW, by)}, width=width)
 
 
 def memory(scope: Scope, pods: str, by: str, *, width: int = 8) -> Panel:
     """Return the panel of the pods' memory usage."""
     used = scope.ours("container_memory_working_set_bytes", f'pod=~"{pods}"', CONTAINERS)
-    return graph("Memory used", {f"{{{{{by}}}}}": total(used, by)}, unit="bytes", width=width)
+    return graph("Memory usage", {f"{{{{{by}}}}}": total(used, by)}, unit="bytes", width=width)
 
 
 def quantiles(buckets: str, window: str, *levels: float) -> dict[str, str]:
     """Return queries for quantiles of a histogram, by their legends."""
-    return {f"{100 * level:g} %": quantile(level, buckets, window) for level in levels}
+    return {f"p{100 * level:g}": quantile(level, buckets, window) for level in levels}
 
 
 def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[Panel, Panel]:
@@ -33,7 +33,7 @@ def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[
     counted = {
         f"{{{{level}}}}: {{{{{message}}}}}": total(f"count_over_time({bad} [$__auto])", "level", message)
     }
-    title = f"Warnings and errors of {whose}"
+    title = f"Warnings and errors from {whose}"
     return (
         graph(f"{title}, by message", counted, source=LOKI, stacked=True, width=24),
         graph(title, {"": bad}, kind="logs", source=LOKI, width=24),
