@@ -72,6 +72,7 @@ _SOME_LETTER = _place(
 _CAUSE = _flag("--cause", "select only dead letters with this cause, such as timeout", "CAUSE")
 _POISON = _switch("--poison", "use the poison queue, which holds dead letters that failed every replay")
 _LETTERS_PLAN = _dry_run("list the selected dead letters without changing anything")
+_CONFIG_DRY_RUN = _dry_run("show what would change without writing the configuration file")
 _RUN_ID = "the run ID, or a unique prefix of it"
 _PLAN_ID = "the plan ID, or a unique prefix of it"
 _RUN = _place("run", _RUN_ID)
@@ -161,6 +162,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             choices=("python", "nodejs", "typescript", "go"),
             default="python",
         ),
+        _dry_run("list the files without creating them"),
     ),
     "dev": (
         _FOLDER,
@@ -171,8 +173,15 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES, *_SEVERAL),
     "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with code 7 if there are changes")),
     "trial": (_HERE,),
-    "approve": (_place("plan", f"{_PLAN_ID} (default: list the pending plans)", default=""),),
-    "reject": (_place("plan", _PLAN_ID), _REASON),
+    "approve": (
+        _place("pending_plan", f"{_PLAN_ID} (default: list the pending plans)", "PLAN", default=""),
+        _dry_run("show the plan without approving it"),
+    ),
+    "reject": (
+        _place("pending_plan", _PLAN_ID, "PLAN"),
+        _REASON,
+        _dry_run("show the plan without rejecting it"),
+    ),
     "invoke": (
         _HERE,
         _DATA,
@@ -181,6 +190,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _switch("--async", "do not wait for the response"),
         *_JOB,
         _ID,
+        _dry_run("validate the request without invoking the function"),
     ),
     "send": (
         _place("type", "the event type, such as order.paid"),
@@ -189,6 +199,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--source", "the event source (default: kn-lambda)"),
         _ID,
         _switch("--show-curl", "print the curl command instead of sending the event"),
+        _dry_run("show the event's subscribers or its plan without delivering it"),
     ),
     "logs": (
         _HERE,
@@ -209,8 +220,8 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _number("--limit", "maximum number of builds to list (default: 20)", default=20),
     ),
     "build logs": (_BUILD,),
-    "build cancel": (_BUILD,),
-    "build retry": (_BUILD,),
+    "build cancel": (_BUILD, _dry_run("check that the build can be cancelled without cancelling it")),
+    "build retry": (_BUILD, _dry_run("check that the build can be retried without retrying it")),
     "ls": (
         _flag(
             "--phase",
@@ -248,7 +259,11 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             nargs="*",
             type=int,
         ),
-        _switch("--drift", "show changes made to the function's objects outside the platform"),
+        _switch(
+            "--drift",
+            "check for changes made outside the platform, and revert them if the drift policy says so",
+        ),
+        _dry_run("with --drift, show the result of the last check without running a new one"),
     ),
     "why": (
         _place(
@@ -278,7 +293,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "runs show": (_RUN,),
     "runs logs": (_RUN, _FOLLOW),
-    "runs cancel": (_RUN,),
+    "runs cancel": (_RUN, _dry_run("check that the run can be cancelled without cancelling it")),
     "runs retry": (
         _place("run", _RUN_ID, default=""),
         _flag(
@@ -303,6 +318,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _place("step", "the step name; required if the run waits for several callbacks", default=""),
         _DATA,
         _flag("--fail", "fail the callback with this error message", "TEXT"),
+        _dry_run("show which step would receive the callback without sending it"),
     ),
     "runs check": (
         _HERE,
@@ -313,11 +329,17 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _HERE,
         _KEY,
         _switch("--no-restart", "do not restart the functions that use the secret"),
+        _dry_run("validate the change and list the restarts without storing the value"),
         *_WAITS,
         *_CLUSTER,
     ),
     "secret ls": (_HERE, *_CLUSTER),
-    "secret rm": (_HERE, _KEY, *_CLUSTER),
+    "secret rm": (
+        _HERE,
+        _KEY,
+        _dry_run("check that the secret can be deleted without deleting it"),
+        *_CLUSTER,
+    ),
     "dlq ls": (_CAUSE, _POISON),
     "dlq show": (_LETTER, _POISON),
     "dlq replay": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
@@ -329,15 +351,17 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _YES,
         *_CLUSTER,
     ),
-    "context use": (_CONTEXT,),
+    "context use": (_CONTEXT, _CONFIG_DRY_RUN),
     "context set": (
         _CONTEXT,
         _tenant("the default tenant, for function names that do not include one"),
         _flag("--kube-context", "connect through this kubeconfig context", "NAME"),
         _flag("--namespace", "the control plane's namespace in that cluster", "NAME"),
         _switch("--token-stdin", "read the token from standard input"),
+        _CONFIG_DRY_RUN,
     ),
-    "context rm": (_CONTEXT,),
+    "context rm": (_CONTEXT, _CONFIG_DRY_RUN),
+    "login": (_CONFIG_DRY_RUN,),
     "completion": (_place("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
 EXAMPLES = {

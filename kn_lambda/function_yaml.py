@@ -117,7 +117,7 @@ def _misplaced(found: dict[str, Any]) -> list[str]:
 
 
 def _mistake(text: str, error: Any) -> str:
-    """Return where a text is not valid YAML and why, with the remedy for characters that have a meaning there."""
+    """Return the location and cause of a YAML syntax error, with a remedy for special characters."""
     if not getattr(error, "problem_mark", None):
         return str(error)
     lines = text.split("\n")

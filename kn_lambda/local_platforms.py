@@ -62,7 +62,7 @@ def nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
     return platform
 
 
-def choose(service: str, folder: Path, state: Path) -> None:
+def choose(service: str, folder: Path, state: Path, *, dry_run: bool = False) -> None:
     """Have the platform with this address, which commands in the folder find, count as the user's.
 
     Raises CommandError if there is none.
@@ -70,7 +70,7 @@ def choose(service: str, folder: Path, state: Path) -> None:
     for data, found in _platforms(folder, state):
         if found.service == service:
             try:
-                return note(data, found, state)
+                return None if dry_run else note(data, found, state)
             except OSError as error:
                 raise CommandError(
                     f"cannot write to {state}: {error.strerror}",

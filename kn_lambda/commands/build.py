@@ -4,6 +4,7 @@ import json
 import time
 from argparse import Namespace
 
+from kn_lambda import dry_runs
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of, ids_of, name_of
@@ -88,6 +89,10 @@ def retry(given: Namespace, output: Output) -> None:
 def _posted(given: Namespace, output: Output, what: str) -> None:
     with service_of(given) as service:
         build = _build(service, given.build)
+        if given.plan:
+            preview = dry_runs.preview_build_cancel if what == "cancel" else dry_runs.preview_build_retry
+            preview(service, build, output)
+            return
         answer = service.post(path_of("builds", build, what))
     output.result(answer, shown(answer["message"]), [answer.get("build_id", build)])
 

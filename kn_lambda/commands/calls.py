@@ -7,11 +7,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kn_lambda.client import EVENT, event, service_of
+from kn_lambda.dry_runs import UNCHANGED_NOTE, print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of, payload_of
 from kn_lambda.flags import seconds
 from kn_lambda.function_names import folder_of, ids_of
 from kn_lambda.output import Output, shown, shown_lines
+from kn_lambda.plans import show_plan
 from kn_lambda.responses import refusal
 from kn_lambda.run_texts import RUN_CHARACTERS
 
@@ -29,9 +31,14 @@ def invoke(given: Namespace, output: Output) -> int:
     with service_of(given) as service:
         name = service.named(given.name)
         kind = "async" if vars(given)["async"] else "sync"
-        sent = event(f"io.knative.lambda.invoke.{kind}", payload_of(data), id=given.id, subject=name)
+        sent = event(
+            f"io.knative.lambda.invoke.{kind}", payload_of(data), id=given.id, subject=name, dryrun=given.plan
+        )
         answer = service.send(sent, accept=(400, 404, 409, 422, 500, 504))
     told = answer.json()
+    if given.plan and answer.status < 400:
+        print_dry_run(output, told["message"], name)
+        return Exit.DONE
     if answer.status == 202:
         output.result(told, shown(told["message"]), [name])
         if correlation := answer.headers.get("x-correlation-id"):
@@ -71,8 +78,11 @@ def _start_job(given: Namespace, data: Any, output: Output) -> int:
     with service_of(given) as service:
         name = service.named(given.name)
         said = {**ids_of(name), "payload": {} if data is None else data, "job": job}
-        sent = event("network.notifi.lambda.job.start", said, id=given.id, subject=name)
+        sent = event("network.notifi.lambda.job.start", said, id=given.id, subject=name, dryrun=given.plan)
         told = service.send(sent).json()
+    if told.get("status") == "planned":
+        print_dry_run(output, told["message"], name)
+        return Exit.DONE
     if "run_id" not in told:
         raise CommandError(told["message"], Exit.FAILED, f"deploy {folder_of(name)}")
     run = told["run_id"][:RUN_CHARACTERS]
@@ -105,7 +115,7 @@ def send(given: Namespace, output: Output) -> int:
         if subject and not is_foreign:
             subject = service.named(subject)
         whose = {"thirdpartyid": service.settings.third_party} if is_foreign else {}
-        sent = event(given.type, data, id=given.id, subject=subject, **whose)
+        sent = event(given.type, data, id=given.id, subject=subject, dryrun=given.plan, **whose)
         sent |= {"source": given.source} if given.source else {}
         if given.show_curl:
             token = ' -H "Authorization: Bearer $KN_LAMBDA_TOKEN"' if service.settings.token else ""
@@ -114,6 +124,9 @@ def send(given: Namespace, output: Output) -> int:
             return Exit.DONE
         answer = service.send(sent)
     told = answer.json()
+    if given.plan and answer.status < 400:
+        _print_planned_event(told, sent["id"], output)
+        return Exit.DONE
     # A function's own event comes as it is, and that of an image that others built may hold anything.
     is_own = "functionName" in told or ("ce-type" in answer.headers and "message" not in told)
     text = json.dumps(told) if is_own else told["message"]
@@ -126,3 +139,14 @@ def send(given: Namespace, output: Output) -> int:
     elif told.get("takers") and (correlation := answer.headers.get("x-correlation-id")):
         output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
     return Exit.WAITS if told.get("status") == "parked" else Exit.DONE
+
+
+def _print_planned_event(reply: Mapping[str, Any], event_id: str, output: Output) -> None:
+    """Print the reply to a dry run: the plan of an event that changes a function, otherwise its message."""
+    if reply.get("plan_id"):
+        show_plan(reply, output)
+    else:
+        output.result(reply, shown(reply["message"]), [event_id])
+    if gates := reply.get("gates"):
+        output.say(f"this change requires approval ({', '.join(gates)})")
+    output.say(UNCHANGED_NOTE)

@@ -8,7 +8,7 @@ from http import HTTPStatus
 from typing import Any, Final
 
 from automation.functions.texts import next_share
-from kn_lambda import conditions, rollout
+from kn_lambda import conditions, dry_runs, rollout
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
@@ -25,14 +25,17 @@ _FATES: Final = {"waiting": "will be cancelled", "running": "will be left to fin
 def approve(given: Namespace, output: Output) -> int:
     """Approve a pending plan, or list all pending plans."""
     with service_of(given) as service:
-        if given.plan:
-            path = path_of("plans", given.plan, "approve")
+        if given.pending_plan and given.plan:
+            dry_runs.preview_plan_decision(service, given.pending_plan, output, approves=True)
+            return Exit.DONE
+        if given.pending_plan:
+            path = path_of("plans", given.pending_plan, "approve")
             other = as_another(service)
             answer = service.ask("POST", path, accept=(HTTPStatus.FORBIDDEN,) if other else ())
             if answer.status == HTTPStatus.FORBIDDEN:
                 error = refusal(answer, path)
-                raise CommandError(error.message, error.status, f"approve {given.plan}{other}")
-            return told(answer.json(), output, [given.plan])
+                raise CommandError(error.message, error.status, f"approve {given.pending_plan}{other}")
+            return told(answer.json(), output, [given.pending_plan])
         found = service.get("/plans")["plans"]
     rows = [
         (
@@ -55,8 +58,11 @@ def approve(given: Namespace, output: Output) -> int:
 def reject(given: Namespace, output: Output) -> None:
     """Reject a pending plan."""
     with service_of(given) as service:
-        answer = service.post(path_of("plans", given.plan, "reject"), {"reason": given.reason})
-    output.result(answer, shown(answer["message"]), [given.plan])
+        if given.plan:
+            dry_runs.preview_plan_decision(service, given.pending_plan, output, approves=False)
+            return
+        answer = service.post(path_of("plans", given.pending_plan, "reject"), {"reason": given.reason})
+    output.result(answer, shown(answer["message"]), [given.pending_plan])
 
 
 def trial(given: Namespace, output: Output) -> None:

@@ -171,7 +171,18 @@ def _values(name: str, settings: Mapping[str, Any], current: str, typed: Iterabl
         yield (FILES if name in ("data", "event") else FOLDERS), ""
     elif name in ("context", "context_name"):
         yield from _contexts()
-    elif name in ("name", "names", "all", "subject", "build", "plan", "letter", "run", "step", "from"):
+    elif name in (
+        "name",
+        "names",
+        "all",
+        "subject",
+        "build",
+        "pending_plan",
+        "letter",
+        "run",
+        "step",
+        "from",
+    ):
         yield from _known(name, current, typed)
 
 
@@ -206,7 +217,7 @@ def _known(name: str, current: str, typed: Iterable[str]) -> Iterator[Offer]:
             run = service.get(path_of("runs", next(filter(_RUN.fullmatch, words), "-")))
             steps = run.get("waits_for" if name == "step" else "steps") or ()
             yield from ((one["name"], one["state"]) for one in steps if one["name"])
-        elif name == "plan":
+        elif name == "pending_plan":
             plans = service.get("/plans")["plans"]
             yield from ((one["plan_id"], name_of(one)) for one in plans)
         else:

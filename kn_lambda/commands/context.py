@@ -8,6 +8,7 @@ from typing import Any
 
 import textfiles
 from kn_lambda import local_platforms, prompts
+from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL
 from kn_lambda.output import Output, shown, table
@@ -35,6 +36,9 @@ def use(given: Namespace, output: Output) -> None:
     config = _configured()
     if given.context_name not in (LOCAL, *config["contexts"]):
         raise CommandError(f"context {given.context_name!r} not found", Exit.UNKNOWN, "context ls")
+    if given.plan:
+        print_dry_run(output, f"{given.context_name} would become the current context", given.context_name)
+        return
     write_config(config_file(os.environ), {**config, "current": given.context_name})
     output.say(f"switched to context {given.context_name}")
 
@@ -59,6 +63,11 @@ def set_context(given: Namespace, output: Output) -> None:
             "the control plane's address is required: use --server URL, or --kube-context and --namespace",
             Exit.MISUSED,
         )
+    if given.plan:
+        action = "updated" if known else "created"
+        message = f"context {given.context_name} would be {action} in {config_file(os.environ)}"
+        print_dry_run(output, message, given.context_name)
+        return
     contexts = {**config["contexts"], given.context_name: context}
     current = config.get("current") or given.context_name
     write_config(config_file(os.environ), {**config, "contexts": contexts, "current": current})
@@ -79,7 +88,10 @@ def _choose_local(given: Namespace, output: Output) -> None:
         raise CommandError(
             f"the context name {LOCAL} is reserved for the local platform; choose another name", Exit.MISUSED
         )
-    local_platforms.choose(given.server, Path.cwd(), state_folder(os.environ))
+    local_platforms.choose(given.server, Path.cwd(), state_folder(os.environ), dry_run=given.plan)
+    if given.plan:
+        print_dry_run(output, f"the local platform at {given.server} would be trusted", LOCAL)
+        return
     output.say(f"the local platform at {given.server} is now trusted")
 
 
@@ -88,6 +100,9 @@ def remove(given: Namespace, output: Output) -> None:
     config = _configured()
     if config["contexts"].pop(given.context_name, None) is None:
         raise CommandError(f"context {given.context_name!r} not found", Exit.UNKNOWN, "context ls")
+    if given.plan:
+        print_dry_run(output, f"context {given.context_name} would be deleted", given.context_name)
+        return
     if config.get("current") == given.context_name:
         del config["current"]
     write_config(config_file(os.environ), config)
@@ -119,5 +134,8 @@ def login(given: Namespace, output: Output) -> None:
     if name not in config["contexts"]:
         raise CommandError("the local platform does not require a login", Exit.MISUSED, "context ls")
     config["contexts"][name]["token"] = _read_token()
+    if given.plan:
+        print_dry_run(output, f"the token would be saved for context {name}", name)
+        return
     write_config(config_file(os.environ), config)
     output.say(f"saved the token for context {name}")

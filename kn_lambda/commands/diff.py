@@ -19,7 +19,7 @@ def diff(given: Namespace, output: Output) -> None:
     with service_of(given) as service:
         name = service.named(given.name)
         if given.drift:
-            _drift(service, name, output)
+            _drift(service, name, output, dry_run=given.plan)
             return
         found = service.get(function_path(name))["revisions"]
         old, new = _two(given.revisions, found, name)
@@ -77,8 +77,12 @@ def _text_of(service: Service, name: str, revision: dict[str, Any]) -> dict[str,
     return texts
 
 
-def _drift(service: Service, name: str, output: Output) -> None:
-    found = service.post(function_path(name, "drift"))["drift"]
+def _drift(service: Service, name: str, output: Output, *, dry_run: bool) -> None:
+    # A new check also reverts the drift if the policy says so.
+    function = service.get(function_path(name)) if dry_run else service.post(function_path(name, "drift"))
+    if dry_run:
+        output.say("dry run: showing the result of the last drift check")
+    found = function["drift"]
     if not found:
         output.result({"resources": []}, "")
         output.say("no drift detected")

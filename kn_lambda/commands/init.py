@@ -18,14 +18,22 @@ def init(given: Namespace, output: Output) -> None:
     function_names.of_folder(folder)
     try:
         chosen = starter(given.template, given.language)
-        folder.mkdir(parents=True, exist_ok=True)
+        if not given.plan:
+            folder.mkdir(parents=True, exist_ok=True)
     except LookupError as error:
         raise CommandError(str(error), Exit.MISUSED) from None
     except OSError as error:
         raise CommandError(f"cannot create {folder}: {error.strerror}", Exit.MISUSED) from None
     # An empty requirements.txt shows where packages go.
     files = {"requirements.txt": ""} if given.language == "python" else {}
-    for name, text in {**files, **chosen.files}.items():
+    files |= chosen.files
+    if given.plan:
+        from kn_lambda.dry_runs import print_dry_run
+
+        message = f"{folder} would be created with {', '.join(sorted(files))}"
+        print_dry_run(output, message, str(folder), folder=str(folder))
+        return
+    for name, text in files.items():
         (folder / name).write_text(text, "utf-8")
     output.result({"folder": str(folder)}, str(folder), [str(folder)])
     place, event = shlex.quote(str(folder)), shlex.quote(f"@{folder}/event.json")

@@ -8,6 +8,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.logs.lines import read
+from kn_lambda import dry_runs
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
@@ -138,6 +139,9 @@ def logs(given: Namespace, output: Output) -> None:
 def cancel(given: Namespace, output: Output) -> None:
     """Cancel a Job, or a run of a durable function."""
     with service_of(given) as service:
+        if given.plan:
+            dry_runs.preview_run_cancel(service, given.run, output)
+            return
         told = service.post(path_of("runs", given.run, "cancel"))
     output.result(told, shown(told["message"]), [told["run_id"]])
 
@@ -152,7 +156,8 @@ def retry(given: Namespace, output: Output) -> int:
         if given.all:
             return _retry_all(service, given, output)
         if given.plan:
-            _print([service.get(path_of("runs", given.run))], output)
+            _print([dry_runs.check_run_retry(service, given.run, given.step)], output)
+            output.say("this run would be retried")
             return Exit.DONE
         answer = _sent_again(service, given.run, given.step)
     run = answer["run_id"]
@@ -226,6 +231,9 @@ def callback(given: Namespace, output: Output) -> None:
         )
     said = {"error": given.fail} if given.fail else {"result": data_of(data)}
     with service_of(given) as service:
+        if given.plan:
+            dry_runs.preview_callback(service, given.run, step, output, fails=bool(given.fail))
+            return
         told = service.post(path_of("runs", given.run, "answer"), {"step": step, **said})
     output.result(told, shown(told["message"]), [told["run_id"]])
     output.say(f"  next: kn-lambda runs show {given.run}")

@@ -13,7 +13,8 @@ from automation.functions.texts import VARIABLE_NAME
 from kn_lambda import conditions, prompts, rollout
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.cluster import Cluster, Conflict
-from kn_lambda.commands.secret_rotation import Restart, find_consumers, restart_consumers
+from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_restarts, restart_consumers
+from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
@@ -53,6 +54,8 @@ class _Secret:
         self.function = service.named(given.name)
         self.name = secret_of(self.function)
         self._cluster, self._namespace, self._path = secrets_of(given, service)
+        # With a server-side dry run, the API server authorizes and validates a write without storing it.
+        self._write_options = "?dryRun=All" if getattr(given, "plan", False) else ""
 
     def __str__(self) -> str:
         return f"the Secret {self._namespace}/{self.name} {self._cluster}"
@@ -73,11 +76,11 @@ class _Secret:
             document["data"] = edited(document.get("data") or {})
             try:
                 if found and not document["data"]:
-                    self._cluster.ask("delete", f"{self._path}/{self.name}")
+                    self._cluster.ask("delete", f"{self._path}/{self.name}{self._write_options}")
                 elif found:
-                    self._cluster.ask("replace", f"{self._path}/{self.name}", document)
+                    self._cluster.ask("replace", f"{self._path}/{self.name}{self._write_options}", document)
                 elif document["data"]:
-                    self._cluster.ask("create", self._path, document)
+                    self._cluster.ask("create", f"{self._path}{self._write_options}", document)
                 return
             except Conflict:
                 continue
@@ -109,10 +112,30 @@ def set_value(given: Namespace, output: Output) -> None:
                 "environment variables cannot contain NUL bytes; encode the value in base64", Exit.MISUSED
             )
         secret.change(lambda data: {**data, given.key: base64.b64encode(value).decode()})
+        if given.plan:
+            _preview_set(service, secret, given, output)
+            return
         output.say(f"stored {given.key} in {secret}")
         restarts = _apply_value(service, secret, given, output)
     result = {"secret": secret.name, "key": given.key, "restarts": [one.as_json() for one in restarts]}
     output.result(result, "", [f"{secret.name}/{given.key}"])
+
+
+def _preview_set(service: Service, secret: _Secret, given: Namespace, output: Output) -> None:
+    """Print where the value would be stored, and which functions would restart."""
+    names = find_consumers(service, secret.function, secret.name, given.key)
+    if given.no_restart:
+        restarts = [Restart(name, "skipped") for name in names]
+    else:
+        restarts = preview_restarts(service, names, output)
+    print_dry_run(
+        output,
+        f"{given.key} would be stored in {secret}",
+        f"{secret.name}/{given.key}",
+        secret=secret.name,
+        key=given.key,
+        restarts=[restart.as_json() for restart in restarts],
+    )
 
 
 def _apply_value(service: Service, secret: _Secret, given: Namespace, output: Output) -> list[Restart]:
@@ -159,6 +182,10 @@ def remove(given: Namespace, output: Output) -> None:
                 f"deploy {folder_of(given.name)} --unset {given.key}",
             )
         secret.change(lambda data: {key: value for key, value in data.items() if key != given.key})
+    if given.plan:
+        message = f"{given.key} would be deleted from {secret}"
+        print_dry_run(output, message, f"{secret.name}/{given.key}", secret=secret.name, key=given.key)
+        return
     output.result({"secret": secret.name, "key": given.key}, "", [f"{secret.name}/{given.key}"])
     output.say(f"deleted {given.key}")
 

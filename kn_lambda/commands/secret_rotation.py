@@ -21,7 +21,7 @@ class Restart:
 
     name: str
     result: str = "started"
-    """`started`, `ready`, `pending_approval`, `not_ready`, `failed` or `skipped`."""
+    """`started`, `ready`, `pending_approval`, `not_ready`, `failed`, `skipped`, or `planned` in a dry run."""
     message: str = ""
     reply: dict[str, Any] = field(default_factory=dict)
 
@@ -55,6 +55,22 @@ def restart_consumers(
         if deadline is not None and restart.result == "started":
             # Check each function at least once, even if an earlier one has used up the time.
             _wait(service, restart, key, max(deadline, rollout.deadline("1s")), output)
+    return restarts
+
+
+def preview_restarts(service: Service, names: list[str], output: Output) -> list[Restart]:
+    """Plan the restart of each function, and report those that would fail or require approval."""
+    flags = Namespace(reason="", id="", plan=True, plan_id="")
+    restarts = [Restart(name, "planned") for name in names]
+    for restart in restarts:
+        try:
+            gates = request_restart(service, restart.name, flags).get("gates")
+        except CommandError as error:
+            restart.result, restart.message = "failed", error.message
+            output.warn(f"{restart.name} could not be restarted: {error.message}")
+            continue
+        restart.message = f"the restart requires approval ({', '.join(gates)})" if gates else ""
+        output.say("; ".join(filter(None, (f"{restart.name} would be restarted", restart.message))))
     return restarts
 
 

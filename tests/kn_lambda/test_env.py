@@ -212,6 +212,29 @@ def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_need
     assert stored(local_api) == {"USED": b"x"}
 
 
+@pytest.mark.parametrize("cluster", ["", pytest.param("--kube-context CONTEXT", marks=needs("kubectl"))])
+def test_secret_dry_run_changes_nothing_and_never_prints_the_value(cluster, secret, local_api):
+    created = secret(f"set hello ONE --dry-run -o json {cluster}", b"hunter2")
+    assert json.loads(created.out)["message"] == saying(f"ONE would be stored in the Secret …{SECRET}")
+    assert local_api.get(f"secrets/{SECRET}").status == 404
+
+    secret("set hello ONE", b"first")
+    updated = secret(f"set hello USED --dry-run {cluster}", b"hunter2")
+    assert updated == (0, saying("USED would be stored"), saying("shop/hello would be restarted"))
+    assert secret(f"rm hello ONE --dry-run {cluster}")[:2] == (0, saying("ONE would be deleted"))
+    assert secret(f"rm hello TWO --dry-run {cluster}").status == Exit.UNKNOWN
+    assert secret(f"set hello ONE --dry-run --namespace nowhere {cluster}") == (3, "", saying("nowhere"))
+    assert stored(local_api) == {"ONE": b"first"}
+    printed = "".join([*created[1:], *updated[1:]])
+    assert "hunter2" not in printed
+    assert base64.b64encode(b"hunter2").decode() not in printed
+
+
+def test_secret_dry_run_only_plans_the_restart(secret, server):
+    assert secret("set hello USED --dry-run").status == 0
+    assert [request.json()["dryrun"] for request in server.asked("POST")] == [True]
+
+
 @needs("kubectl")
 def test_another_cluster_is_asked_by_kubectl(secret, local_api, monkeypatch):
     for value in (b"first", b"changed"):
