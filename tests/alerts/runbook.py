@@ -19,7 +19,7 @@ def commands() -> list[str]:
     """Return each once, for `dev`; NAME stands for a function, POD for a pod of the service."""
     runbooks = section((ROOT / "docs" / "operations.md").read_text(), "## Alerts")
     written = re.findall(r"`((?:kubectl|kn-lambda) [^`]+)`", " ".join(runbooks.split()))
-    told = [alert.command.replace(GET, "kn-lambda get NAME") for alert in alerts(SCOPE)]
+    told = [alert.command.replace(GET, "kn-lambda describe NAME") for alert in alerts(SCOPE)]
     filled = [re.sub(r"{{ \$labels\.(\w+) }}", lambda found: _LABELS[found[1]], one) for one in told]
     return sorted({*written, *filled})
 

@@ -131,7 +131,7 @@ def purge(environment: Environment) -> None:
     queues = f'queue=~"{environment.namespace}[.].+",queue!~".+{REPLACED}"'
     empty = f"sum(rabbitmq_detailed_queue_messages{{{queues}}}) == 0"
     eventually(lambda: environment.prometheus.find(empty), seconds=ROUNDS_SECONDS)
-    status, said = environment.paste("kn-lambda dead purge --yes")
+    status, said = environment.paste("kn-lambda dlq purge --yes")
     assert status == 0, said
 
 
@@ -274,8 +274,10 @@ FAULTS = {
     "letters away": Row(HANDLER, "DeliveryPartDown", "dead-letters", 2, "0/0"),
     "slow function": Row(slow_function, "FunctionBacklog", "acme/mail", 10, "acme/mail"),
     "no dispatcher": Row(no_dispatcher, "RabbitMQNoConsumers", "lambda-acme-sound", 2, "lambda-acme-sound"),
-    "empty state": Row(empty_state, "FunctionsUnknown", "", 2, "acme/mail runs, and the state has lost it"),
-    "stack lost": Row(stack_lost_for_good, "FunctionsUnknown", "", 2, "acme/lost runs"),
+    "empty state": Row(
+        empty_state, "FunctionsUnknown", "", 2, "acme/mail is running but is missing from the state"
+    ),
+    "stack lost": Row(stack_lost_for_good, "FunctionsUnknown", "", 2, "acme/lost is running"),
     "little memory": Row(service_short_of_memory, "ConsumerHighMemoryUsage", "", 5, f"{SERVICE_MIB}Mi"),
     "greedy build": Row(build_out_of_memory, "KanikoOOMKilled", "", 0, "acme/greedy", ends=15),
     "endless build": Row(build_hangs, "BuildJobStuck", "", 21, "kaniko-build-acme-endless"),

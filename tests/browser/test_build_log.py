@@ -14,7 +14,7 @@ pytestmark = MARKS
 async def test_a_log_is_streamed_as_text(browser, server, world):
     page, complaints = await signed_in(browser, server, f"/console/builds/{world.failed_build}")
 
-    await page.get_by_text("Ended: failed").wait_for()
+    await page.get_by_text("Finished: failed").wait_for()
 
     assert await page.get_by_role("log").inner_text() == f"INFO[0000] one\n{HOSTILE}\nERROR three\n"
     assert await page.locator("#injected").count() == 0

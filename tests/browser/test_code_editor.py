@@ -11,12 +11,12 @@ async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, 
     page, complaints = await signed_in(browser, server)
     await page.goto(server.address + code)
     await page.get_by_label("parser.py").fill("def handler(event):\n    return 42\n")
-    await page.get_by_role("button", name="Show what it would change").click()
+    await page.get_by_role("button", name="Preview changes").click()
     await page.get_by_text("return 42").wait_for()
 
     await page.goto(server.address + code)
     assert "return 42" in await page.get_by_label("parser.py").input_value()
-    await page.get_by_role("button", name="Begin anew").click()
+    await page.get_by_role("button", name="Discard draft").click()
     assert "return event" in await page.get_by_label("parser.py").input_value()
     assert complaints == []
 

@@ -17,12 +17,14 @@ async def test_dead_letters_are_sent_again_by_the_keyboard_alone_on_a_phone(brow
         world = RestWorld(tmp_path, console=True, dead_letters_url=program.url)
         async with serving(world) as server:
             page, complaints = await signed_in(browser, server, viewport={"width": 390, "height": 844})
-            for number, link in enumerate(["Failed", "receiver needs", "call", "Send again"]):
+            for number, link in enumerate(
+                ["Failures", "dependency of the subscriber", "invocation", "Retry"]
+            ):
                 await page.get_by_role("link", name=link).first.press("Enter")
                 await page.wait_for_url(f"**/dead-letters{['', '?*', '/*', '/replay?*'][number]}")
                 await show(page, f"dead-letters-{number}")
-            await page.get_by_role("button", name="Send 1 again").press("Enter")
-            await page.get_by_role("status").get_by_text("1 event sent again").wait_for()
+            await page.get_by_role("button", name="Retry 1 event").press("Enter")
+            await page.get_by_role("status").get_by_text("1 event retried").wait_for()
             await show(page, "dead-letters-done")
         await world.close()
 

@@ -16,7 +16,7 @@ async def test_axe_finds_nothing_on_any_page_and_none_is_wider_than_a_phone(brow
         await page.set_viewport_size(wide)
     await page.goto(f"{server.address}/console/functions/acme/hello")
     await page.get_by_role("button", name="Delete").click()
-    await page.get_by_role("button", name="Ask for approval").wait_for()
+    await page.get_by_role("button", name="Request approval").wait_for()
     found["change"] = await faults(page)
 
     assert {name: problems for name, problems in found.items() if problems} == {}

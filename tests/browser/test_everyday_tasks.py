@@ -38,27 +38,27 @@ async def look(page):
 
 async def test_which_function_fails_today_and_why(page):
     row = page.locator("tr", has_text="prices")
-    await row.get_by_role("img", name="calls, 3 failed").wait_for()
+    await row.get_by_role("img", name="invocations, 3 failed").wait_for()
     assert (await row.locator(".fails").bounding_box())["height"] > 0
     await look(page)
-    await page.get_by_role("link", name="3 calls failed").press("Enter")
+    await page.get_by_role("link", name="3 invocations failed").press("Enter")
 
     await page.get_by_role("heading", name="KeyError: 'vat'").wait_for()
     assert 'order["vat"]' in await page.locator("mark").inner_text()
-    assert '"country": "CH"' in await page.get_by_label("The event's data").inner_text()
-    await page.get_by_text("Whole stack").click()
-    assert "Traceback" in await page.get_by_label("The error").inner_text()
+    assert '"country": "CH"' in await page.get_by_label("Event data").inner_text()
+    await page.get_by_text("Stack trace").click()
+    assert "Traceback" in await page.get_by_label("Error", exact=True).inner_text()
     await look(page)
 
 
 async def test_failed_calls_are_sent_again_once_the_function_is_mended(page, world):
     await page.goto(f"{page.home}/functions/{PRICES}")
-    await page.get_by_role("link", name="Send 3 again").press("Enter")
-    await page.get_by_role("heading", name="Send 3 failed calls again").wait_for()
+    await page.get_by_role("link", name="Retry 3").press("Enter")
+    await page.get_by_role("heading", name="Retry 3 failed invocations").wait_for()
     await look(page)
-    await page.get_by_role("button", name="Send 3 again").press("Enter")
+    await page.get_by_role("button", name="Retry 3 invocations").press("Enter")
 
-    await page.get_by_role("status").get_by_text("3 calls sent again").wait_for()
+    await page.get_by_role("status").get_by_text("3 invocations retried").wait_for()
     assert len(world.functions.called) == 3
     await look(page)
 
@@ -67,7 +67,7 @@ async def test_where_did_this_order_go(page, world):
     world.log(FunctionId("shop", "checkout"), "order-17 came", 30, revision=7)
     run = world.fail_call(PRICES, 17, 2, 0, correlation_id="order-17")
     await page.goto(f"{page.home}/runs/{run}")
-    await page.get_by_role("link", name="Its way through all functions").press("Enter")
+    await page.get_by_role("link", name="Trace across functions").press("Enter")
 
     await page.get_by_text("order-17 came").wait_for()
     assert await page.get_by_role("link", name="shop/checkout").is_visible()
@@ -95,11 +95,11 @@ async def test_who_deployed_this(page):
 
 async def test_go_back_to_yesterday(page, world):
     await page.goto(f"{page.home}/functions/{PRICES}")
-    await page.get_by_role("button", name="Go back to revision 1").first.press("Enter")
-    await page.get_by_text("nothing has happened yet").wait_for()
-    await page.get_by_role("button", name="Go back to revision 1").press("Enter")
+    await page.get_by_role("button", name="Roll back to revision 1").first.press("Enter")
+    await page.get_by_text("No changes have been made").wait_for()
+    await page.get_by_role("button", name="Roll back to revision 1").press("Enter")
 
-    await page.get_by_text("You went back to revision 1, as revision 3, just now.").wait_for()
+    await page.get_by_text("You rolled back to revision 1 as revision 3, just now.").wait_for()
     await page.get_by_role("heading", name="Revision 3 is not ready yet").wait_for()
     assert await page.locator(".attention").count() == 0
     await look(page)
@@ -110,7 +110,7 @@ async def test_unfolded_parts_stay_open_when_the_page_is_reloaded(page):
     await page.get_by_text("Events and commands").click()
     async with page.expect_response("**/prices"):
         await page.evaluate("document.querySelector('live-view').refresh()")
-    await page.get_by_text("Last seen").wait_for()
+    await page.get_by_text("Updated").wait_for()
 
     assert await page.locator("#events").get_attribute("open") is not None
 
@@ -125,20 +125,20 @@ async def test_what_does_it_wait_for(page, world):
         await page.get_by_role("link", name="All runs").click()
         await page.get_by_role("heading", name="Runs", exact=True).wait_for()
         await look(page)
-        await page.get_by_role("link", name="call at").click()
-        question = page.get_by_role("region", name="Waits for an answer: finance")
+        await page.get_by_role("link", name="invocation at").click()
+        question = page.get_by_role("region", name="Waiting for a callback: finance")
         assert QUESTION in await question.inner_text()
-        await question.get_by_text("Another answer").click()
-        typed = question.get_by_label("JSON or a text")
+        await question.get_by_text("Custom response").click()
+        typed = question.get_by_label("JSON or plain text")
         await typed.fill('{"yes": 1}')
         await look(page)
         async with page.expect_response(lambda answer: answer.request.method == "GET" and run in answer.url):
             await page.evaluate("document.querySelector('live-view').refresh()")
         assert await typed.input_value() == '{"yes": 1}'
 
-        await question.get_by_role("button", name="Send this answer").click()
+        await question.get_by_role("button", name="Send response").click()
         assert (await until(rest, run, "succeeded"))["result"] == {"yes": 1}
-        await page.get_by_text("It returned").wait_for()
+        await page.get_by_text("Return value").wait_for()
         await look(page)
 
 
@@ -155,7 +155,7 @@ async def test_a_new_function_is_typed_and_what_was_typed_is_kept(page):
 
     await page.get_by_role("button", name="Deploy").click()
     await page.get_by_role("heading", name="shop/vat").wait_for()
-    await page.get_by_text("A build is under way").wait_for()
+    await page.get_by_text("A build is in progress").wait_for()
     await look(page)
 
 

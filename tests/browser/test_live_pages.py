@@ -22,7 +22,7 @@ async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, 
 
     await page.get_by_role("link", name="acme/another").wait_for()
     assert await link.evaluate("link => link === document.activeElement")
-    assert "Last seen" in await page.locator("#seen").inner_text()
+    assert "Updated" in await page.locator("#seen").inner_text()
     assert complaints == []
 
 
@@ -32,13 +32,13 @@ async def test_a_page_says_that_the_service_is_gone_and_that_a_session_is_over(
     page, _ = await signed_in(browser, server, clock=True)
     await page.route("**/console", lambda route: route.abort())
     await page.clock.fast_forward(5000)
-    await page.get_by_text("The service does not answer").wait_for()
+    await page.get_by_text("The control plane is not responding").wait_for()
     assert await page.locator("live-view.old").count() == 1
 
     await page.unroute("**/console")
     (tmp_path / "tokens").write_text("another-0123456789abcdef\n")
     await page.clock.fast_forward(10_000)
-    await page.get_by_text("The session is over").wait_for()
+    await page.get_by_text("Your session has expired").wait_for()
     assert await page.locator("#seen").get_by_role("link", name="Sign in").count() == 1
 
 
@@ -56,19 +56,19 @@ async def test_the_end_of_a_proxys_session_is_told_with_a_way_back(browser, serv
     page, _ = await signed_in(browser, server, clock=True)
     await page.route("**/console", lambda route: route.fulfill(**said))
     await page.clock.fast_forward(5000)
-    await page.get_by_text("The session is over").wait_for()
+    await page.get_by_text("Your session has expired").wait_for()
     assert await page.locator("#seen").get_by_role("link", name="Sign in").count() == 1
     await page.unroute("**/console")
 
     await page.goto(f"{server.address}/console/call?function=acme/hello")
     await page.route(CALLS, lambda route: route.fulfill(**said))
     await page.locator("button.go").click()
-    await page.get_by_role("alert").get_by_text("nothing was sent").wait_for()
+    await page.get_by_role("alert").get_by_text("the form was not submitted").wait_for()
     assert world.functions.called == []
 
     await page.unroute(CALLS)
     await page.locator("button.go").dblclick()
-    await page.get_by_role("heading", name="Answer").wait_for()
+    await page.get_by_role("heading", name="Response").wait_for()
     assert len(world.functions.called) == 1
 
 

@@ -20,7 +20,7 @@ async def test_a_function_is_called_by_keyboard_and_its_payloads_are_offered_aga
         while await page.locator("button.go:focus").count() == 0:
             await page.keyboard.press("Tab")
         await page.keyboard.press("Enter")
-        await page.get_by_role("heading", name="Answer").wait_for()
+        await page.get_by_role("heading", name="Response").wait_for()
         await page.get_by_label("Payload").focus()
 
     if pictures := os.environ.get("CONSOLE_PICTURES"):

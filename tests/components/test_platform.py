@@ -124,14 +124,14 @@ def test_an_environment_with_a_namespace_of_its_own_is_named_by_it_throughout():
 
 def test_pods_without_rights_in_aws_are_warned_of():
     (of_both,), (of_one,) = environment().warnings, having("buildRoleArn").warnings
-    assert "or serviceRoleArn and buildRoleArn to roles" in of_both
+    assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
     assert "or serviceRoleArn to roles" in of_one
     assert having("awsOidcIssuerUrl").warnings == having(**ELSEWHERE).warnings == []
 
 
 def test_an_environment_in_aws_without_its_sdk_is_refused(monkeypatch):
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: None)
-    with pytest.raises(SettingsError, match="pulumi-aws is not installed: run `make aws`"):
+    with pytest.raises(SettingsError, match="pulumi-aws is not installed; run `make aws`"):
         environment(namespace="without-sdk")
 
 

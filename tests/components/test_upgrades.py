@@ -140,8 +140,8 @@ def test_a_preview_refuses_what_would_lose_events_and_says_what_who_and_why(exis
     told = re.escape(
         "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker knative-lambda-dev/"
         "knative-lambda-broker-dev cannot change in place (knative-extensions/eventing-rabbitmq, "
-        "pkg/apis/eventing/v1alpha1/broker_validation.go), and a new one has new queues, without the events "
-        "that wait in the old ones: undo the change"
+        "pkg/apis/eventing/v1alpha1/broker_validation.go), and a replacement would have new queues and lose "
+        "all queued events; revert the change"
     )
     with pytest.raises(UpdateFailed, match=rf"{told}.* docs/install\.md"):
         existing.run("preview", platform(deadLetterUri="https://dead.test/letters"))

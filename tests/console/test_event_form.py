@@ -136,5 +136,5 @@ def test_fields_that_are_needed_come_first():
 def test_the_payload_of_a_call_is_typed_as_json():
     assert call_data('{"a": 1}', strict_json.loads) == '{"payload": {"a": 1}}'
 
-    with pytest.raises(InvalidEvent, match="malformed JSON at line 1 column 1; texts need their quotes"):
+    with pytest.raises(InvalidEvent, match="malformed JSON at line 1 column 1; strings must be quoted"):
         call_data("Ada", strict_json.loads)

@@ -31,7 +31,7 @@ def heights(bars):
 def test_bars_fill_the_height_and_the_width():
     words, parts = drawn([1, 0, 5, 2], [0, 0, 1, 0])
 
-    assert words == "Calls a minute in the last hour, up to 5: 8, of which 1 failed."
+    assert words == "Invocations per minute in the last hour, peaking at 5: 8, of which 1 failed."
     assert heights(parts["calls"]) == [16, 80, 32]
     assert [bar.get("x") for bar in parts["calls"]] == ["0.00%", "50.00%", "75.00%"]
     assert [bar.get("x") for bar in parts["fails"]] == ["50.00%"]
@@ -41,7 +41,7 @@ def test_bars_fill_the_height_and_the_width():
 def test_bars_are_drawn_for_finite_values_above_zero_only(values):
     words, parts = drawn(values, values)
 
-    assert "up to 0: 0, of which 0 failed" in words
+    assert "peaking at 0: 0, of which 0 failed" in words
     assert not parts.keys() & {"calls", "fails"}
 
 
@@ -54,7 +54,7 @@ def test_bars_of_failures_are_visible_among_many_calls():
 def test_a_lists_chart_has_a_bar_for_each_hour_with_calls():
     chart = ElementTree.fromstring(hours((0, 100_000, 50_000), (0, 0, 1)))
 
-    assert chart.get("aria-label") == "150,000 calls, 1 failed"
+    assert chart.get("aria-label") == "150,000 invocations, 1 failed"
     assert {bars.get("class"): bars.get("d") for bars in chart} == {
         "calls": "M6 28V0M10 28V14",
         "fails": "M10 28V23",
@@ -72,7 +72,7 @@ def test_a_deployment_is_pinned_where_it_was_and_labels_do_not_overlap():
     assert [round(pin.at) for pin in pins] == [20, 67, 70, 98]
     assert [label.text for label in parts["strong"]] == ["revision 11", "2 revisions", "revision 8"]
     assert len(parts["pin"]) == 3
-    assert "Revision 9 was deployed in this time." in words
+    assert "Revision 9 was deployed in this period." in words
 
 
 def test_texts_are_never_markup():

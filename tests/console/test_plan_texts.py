@@ -26,7 +26,7 @@ def test_lines_have_the_numbers_of_the_file_that_they_are_in():
         (
             "io.knative.lambda.command.function.rollback",
             {"reply": {"restored": 2}},
-            "go back to revision 2 of a/b",
+            "roll back to revision 2 of a/b",
         ),
         ("io.knative.lambda.command.service.update", {"revision_after": 3}, "deploy revision 3 of a/b"),
         (

@@ -43,7 +43,7 @@ def test_a_wait_is_drawn_to_its_end_and_filled_until_now():
     ]
     words, bars, texts = drawn(steps)
 
-    assert words == "2 steps in 60 min, then it waits until 31 January, 15:00"
+    assert words == "2 steps in 60 min, then waiting until 31 January, 15:00"
     assert bars == [("done", "0.00%", "0.50%"), ("wait", "0.00%", "100.00%"), ("past", "0.00%", "25.00%")]
     assert texts == ["13:00", "14:00", "now"]
 
@@ -77,5 +77,5 @@ def test_steps_stand_within_the_one_that_they_are_a_part_of():
 
 def test_steps_have_a_duration_where_it_is_known():
     assert took(step(ended=at())) == "12:00:00"
-    assert took(step(began=at(seconds=9), ended=at(), attempts=3)) == "9.0 s, 3 tries"
+    assert took(step(began=at(seconds=9), ended=at(), attempts=3)) == "9.0 s, 3 attempts"
     assert [span(value) for value in (0.2, 300, 7200, 200_000)] == ["200 ms", "5 min", "2 hours", "2 days"]

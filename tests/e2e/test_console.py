@@ -27,15 +27,15 @@ async def page(session):
 async def deployed(page, revision):
     """Wait until a build has ended and its revision can be called."""
     await page.get_by_text(f"deployed revision {revision}").first.wait_for()
-    await page.get_by_text("A build is under way").wait_for(state="detached")
+    await page.get_by_text("A build is in progress").wait_for(state="detached")
 
 
 async def answer(page):
     """Call the function, and return what the page shows."""
-    await page.get_by_role("link", name="Call", exact=True).click()
+    await page.get_by_role("link", name="Invoke", exact=True).click()
     await page.get_by_label("Payload").fill('{"name": "Ada"}')
-    await page.get_by_role("button", name="Call", exact=True).click()
-    shown = await page.get_by_label("Result").or_(page.get_by_text("Why did it fail?")).inner_text()
+    await page.get_by_role("button", name="Invoke", exact=True).click()
+    shown = await page.get_by_label("Result").or_(page.get_by_text("View failure details")).inner_text()
     await page.get_by_role("link", name=FUNCTION).click()
     return shown.strip()
 
@@ -49,32 +49,32 @@ async def test_a_function_is_typed_called_broken_set_back_and_deleted(page):
 
     await page.get_by_role("link", name="Code", exact=True).click()
     await page.get_by_label("parser.py").fill(BROKEN)
-    await page.get_by_role("button", name="Show what it would change").click()
+    await page.get_by_role("button", name="Preview changes").click()
     await page.get_by_text("+    return event['nme']").wait_for()
     await page.locator("form .go").click()
-    await page.get_by_text("Ended: succeeded").wait_for()
+    await page.get_by_text("Finished: succeeded").wait_for()
     await page.get_by_role("link", name=FUNCTION).click()
     await deployed(page, 2)
-    assert await answer(page) == "Why did it fail?"
+    assert await answer(page) == "View failure details"
 
-    # Why did it fail?
-    await page.get_by_role("link", name="See the last failure").click()
+    # View failure details
+    await page.get_by_role("link", name="View the last failure").click()
     await page.get_by_role("heading", name="KeyError: 'nme'").wait_for()
     assert "return event['nme']" in await page.locator(".attention mark").inner_text()
-    await page.get_by_label("Log of this call").get_by_text("about to fail").wait_for()
-    assert '"name": "Ada"' in await page.get_by_label("The event's data").inner_text()
+    await page.get_by_label("Invocation log").get_by_text("about to fail").wait_for()
+    assert '"name": "Ada"' in await page.get_by_label("Event data").inner_text()
 
     # Back to what worked; the event that failed is answered now.
     await page.get_by_role("link", name=FUNCTION).first.click()
-    await page.get_by_role("button", name="Go back to revision 1").first.click()
-    await page.get_by_text("nothing has happened yet").wait_for()
+    await page.get_by_role("button", name="Roll back to revision 1").first.click()
+    await page.get_by_text("No changes have been made").wait_for()
     await page.locator("form .go").click()
-    await page.get_by_text("went back to revision 1, as revision 3").first.wait_for()
-    await page.get_by_role("link", name="Call", exact=True).wait_for()
-    await page.get_by_role("button", name="Send again").click()
-    await page.get_by_text("It succeeded when it was sent again").wait_for()
+    await page.get_by_text("rolled back to revision 1 as revision 3").first.wait_for()
+    await page.get_by_role("link", name="Invoke", exact=True).wait_for()
+    await page.get_by_role("button", name="Retry").click()
+    await page.get_by_text("A retry succeeded").wait_for()
 
     await page.get_by_role("link", name=FUNCTION).first.click()
     await page.get_by_role("button", name="Delete").click()
     await page.locator("form .go").click()
-    await page.get_by_text("It was deleted just now").wait_for()
+    await page.get_by_text("Deleted just now").wait_for()

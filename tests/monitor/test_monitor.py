@@ -165,8 +165,8 @@ def test_failures_are_told_also_without_a_log(steps, variables, told, world):
 
 
 @cases(
-    ([SIGTERM, pod(deleted=True, terminated=ended(143))], 0, "nothing to tell"),
-    ([None, 404], 0, "nothing to tell"),
+    ([SIGTERM, pod(deleted=True, terminated=ended(143))], 0, "nothing to report"),
+    ([None, 404], 0, "nothing to report"),
     ([SIGTERM], 1, "stopped while the build was running"),
     ([503, SIGTERM, *[503] * 100], 1, "stopped while the build was running"),
 )
@@ -266,7 +266,7 @@ def test_a_scanner_that_fails_fails_no_build(world):
     data, log = scanned(world, BUILT, 1)
     assert (data["status"], data["scan"]["status"]) == ("success", "failed")
     assert log == "FATAL unable to find the image\n"
-    assert data["scan"]["message"] == "the scanner ended with 1: FATAL unable to find the image"
+    assert data["scan"]["message"] == "the scanner exited with code 1: FATAL unable to find the image"
 
 
 def test_a_failed_build_ends_its_scanner_without_a_scan(world):
@@ -275,8 +275,8 @@ def test_a_failed_build_ends_its_scanner_without_a_scan(world):
 
 
 @cases(
-    (KILLED_SCANNER, "ended with 137 (OOM)"),
-    (SIGTERM, "the build's deadline passed before the scan ended"),
+    (KILLED_SCANNER, "exited with code 137 (OOM)"),
+    (SIGTERM, "the build's deadline passed before the scan finished"),
     (503, "no result within 61 s"),
 )
 def test_a_scan_without_a_result_is_told_with_the_reason(step, message, world):

@@ -21,7 +21,7 @@ NOW, RULES = datetime.now(UTC), settings_from(NEEDED).rules
 DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
 NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}
 NO_CONTEXT = "getting the build context s3://b/k failed"
-NOT_PULLED = "the build's own image cannot be pulled"
+NOT_PULLED = "the builder image cannot be pulled"
 RESULTS = b'{"SchemaVersion": 2, "Results": %s}'
 PUSHED = json.dumps({"name": "image", "digest": DIGEST})
 
@@ -79,7 +79,7 @@ def test_a_build_that_waits_for_one_thing_is_given_up_after_its_grace(first, the
 
 def test_a_pod_that_is_gone_has_failed_only_at_the_deadline():
     found = [named(gone(created, NOW, RULES)) for created in (None, NOW, NOW - RULES.deadline)]
-    assert found == ["called off", "called off", "deadline: the build did not end within 1800 s"]
+    assert found == ["called off", "called off", "deadline: the build did not finish within 1800 s"]
 
 
 @cases(
@@ -134,5 +134,5 @@ def test_a_report_of_another_form_or_of_more_than_10_mib_is_refused(tmp_path):
     (tmp_path / "report").write_bytes(bytes(10 << 20))
     assert len(trivy.read(tmp_path / "report")) == 10 << 20
     os.truncate(tmp_path / "report", (10 << 20) + 1)
-    with pytest.raises(trivy.UnreadableReport, match="bigger than"):
+    with pytest.raises(trivy.UnreadableReport, match="larger than"):
         trivy.read(tmp_path / "report")

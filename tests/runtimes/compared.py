@@ -166,11 +166,11 @@ ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Wanted | None]] = [
     ("gzip", gzip.compress, None),
     ("X-GZIP", gzip.compress, None),
     ("gzip", bytes, refused(400, "the body is not")),
-    ("gzip", lambda body: gzip.compress(body)[:-4], refused(400, "the end of the body")),
-    ("deflate", zlib.compress, refused(415, "packed by gzip")),
-    ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", refused(415, "packed by gzip")),
-    ("gzip, gzip", lambda body: gzip.compress(gzip.compress(body)), refused(415, "packed by gzip")),
-    ("unknown", bytes, refused(415, "packed by gzip")),
+    ("gzip", lambda body: gzip.compress(body)[:-4], refused(400, "the body is truncated")),
+    ("deflate", zlib.compress, refused(415, "uncompressed or use gzip")),
+    ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", refused(415, "uncompressed or use gzip")),
+    ("gzip, gzip", lambda body: gzip.compress(gzip.compress(body)), refused(415, "uncompressed or use gzip")),
+    ("unknown", bytes, refused(415, "uncompressed or use gzip")),
 ]
 """Content encodings, how they pack, and what comes of it if JSON or a text is packed so."""
 
@@ -186,9 +186,17 @@ NAMES = ("x" * 64, "x" * 65, "x_y", "X", "data", "__proto__", "constructor", "to
 ODD: list[Compared] = [
     ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), refused(400, "ce-source is missing")),
     ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), refused(400, "ce-id is missing or empty")),
-    ("an old version", _event(JSON, b"{}", **{"ce-specversion": "0.3"}), refused(400, "1.0 is understood")),
-    ("an odd name", _event(JSON, b"{}", **{"ce-not-a-name": "x"}), refused(400, "no attribute name")),
-    ("data as a header", _event(JSON, b"{}", **{"ce-data": "x"}), refused(400, "data is in the body")),
+    (
+        "an old version",
+        _event(JSON, b"{}", **{"ce-specversion": "0.3"}),
+        refused(400, "only 1.0 is supported"),
+    ),
+    (
+        "an odd name",
+        _event(JSON, b"{}", **{"ce-not-a-name": "x"}),
+        refused(400, "not a valid attribute name"),
+    ),
+    ("data as a header", _event(JSON, b"{}", **{"ce-data": "x"}), refused(400, "send the data in the body")),
     # eventing-rabbitmq drops a content type that is an AMQP property.
     ("an event without a content type", request(EVENT, b'{"a": 1}'), gets({"a": 1})),
     ("an event with an empty one", _event("", b'{"a": 1}'), gets({"a": 1})),
@@ -196,17 +204,21 @@ ODD: list[Compared] = [
     ("a call without one", request({}, b"{}"), refused(400, "content type")),
     ("a browser's call", _direct("text/plain;charset=UTF-8", b" {}"), refused(400, "as application/json")),
     ("a text like that", _event("text/plain", b"{}"), gets("{}")),
-    ("a bomb", _event(JSON, TOO_LONG, **GZIP), refused(400, "when it is unpacked")),
-    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), refused(400, "when it is unpacked")),
+    ("a bomb", _event(JSON, TOO_LONG, **GZIP), refused(400, "after decompression")),
+    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), refused(400, "after decompression")),
     ("a batch", _direct("application/cloudevents-batch+json", b"[]"), refused(400, "one event")),
     ("structured, empty", _direct(AS_STRUCTURED, b""), refused(400, "JSON object")),
     ("structured, a list", _direct(AS_STRUCTURED, b"[]"), refused(400, "JSON object")),
     ("structured, null", _direct(AS_STRUCTURED, b"null"), refused(400, "JSON object")),
     ("with a byte order mark", _direct(AS_STRUCTURED, json.dumps(STRUCTURED).encode("utf-8-sig")), gets({})),
     ("with headers as well", structured('"data": 1', **{"ce-id": "e-2"}), gets(1)),
-    ("with two members for data", structured('"data": 1, "data_base64": "MQ=="'), refused(400, "both")),
+    (
+        "with two members for data",
+        structured('"data": 1, "data_base64": "MQ=="'),
+        refused(400, "mutually exclusive"),
+    ),
     *(
-        (f"data_base64: {value}", structured(f'"data_base64": {value}'), refused(400, "not base64"))
+        (f"data_base64: {value}", structured(f'"data_base64": {value}'), refused(400, "not valid base64"))
         for value in ('"%"', '"MTI"', "5", r'"MQ==\n"', '"-_-_"')
     ),
     ("a call's payload", _direct(JSON, b'{"payload": {"a": 1}}'), gets({"a": 1})),
@@ -231,9 +243,9 @@ INVOCATIONS: list[tuple[str, Wanted]] = [
     ('{"payload": null}', gets({})),
     ('{"name": "Ada"}', gets({"name": "Ada"})),
     ('{"payload": "dGVh", "isBase64Encoded": true}', gets({"bytes": b"tea".hex()})),
-    ('{"payload": "%", "isBase64Encoded": true}', refused(400, "not base64")),
-    ('{"payload": 1, "metadata": 5}', refused(400, "metadata is no JSON object")),
-    ('{"payload": 1, "metadata": [1]}', refused(400, "metadata is no JSON object")),
+    ('{"payload": "%", "isBase64Encoded": true}', refused(400, "not valid base64")),
+    ('{"payload": 1, "metadata": 5}', refused(400, "metadata must be a JSON object")),
+    ('{"payload": 1, "metadata": [1]}', refused(400, "metadata must be a JSON object")),
 ]
 """Data of events that wrap it."""
 

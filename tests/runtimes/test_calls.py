@@ -102,7 +102,7 @@ FILES = {
 LOST = "Error: no answer; cause: Error: refused"
 BUFFER = {"type": "Buffer", "data": [137, 80, 78, 71]}
 MIXED, KEYS = {"HANDLER_EVENT": "mixed"}, ["do", "a", "source", "time"]
-HINT = "or in the data by HANDLER_EVENT: mixed"
+HINT = "or set HANDLER_EVENT to mixed"
 
 
 @pytest.fixture
@@ -169,18 +169,18 @@ def test_a_function_runs_as_at_home_and_returns_what_json_can_hold(do, text, res
 def test_values_that_json_would_empty_are_named_with_their_place(do, text, name):
     for reply, place in ((do(f"Promise.resolve({text})"), "it"), (do(f"{{ a: [{text}] }}"), "a[0]")):
         assert reply.failure == FOR_GOOD
-        assert f"not JSON: {place} is {name};" in reply.message
+        assert f"not JSON-serializable: {place} is {name};" in reply.message
 
 
 @by_language(
     "text, failure, told",
     python=[
-        ("{'orders': [{'id': 1}, {'id': 1j}]}", FOR_GOOD, "holds a complex at ['orders'][1]['id']"),
+        ("{'orders': [{'id': 1}, {'id': 1j}]}", FOR_GOOD, "contains a complex at ['orders'][1]['id']"),
         ("{'price': float('nan')}", FOR_GOOD, "at ['price']"),
         ("[0, {(1, 2): 3}]", FOR_GOOD, "at [1]"),
         ("float('nan')", FOR_GOOD, "not JSON compliant"),
         ("{(1, 2): 3}", FOR_GOOD, "keys must be"),
-        ("b'raw'", FOR_GOOD, "it holds a bytes"),
+        ("b'raw'", FOR_GOOD, "it contains a bytes"),
         ("circle", FOR_GOOD, "Circular"),
         ("event.source", FOR_GOOD, HINT),
         ("event['type']", FOR_GOOD, HINT),
@@ -205,7 +205,7 @@ def test_values_that_json_would_empty_are_named_with_their_place(do, text, name)
     ],
     nodejs=[
         ("{ a: [1, { 'b c': NaN }] }", FOR_GOOD, 'a[1]["b c"] is NaN'),
-        ("{ b: circle }", FOR_GOOD, "b.self is an object that it is in itself"),
+        ("{ b: circle }", FOR_GOOD, "b.self is a circular reference"),
         ("{ later: Promise.resolve(1) }", FOR_GOOD, "later is a Promise"),
         ("[new Error('x')]", FOR_GOOD, "[0] is an Error"),
         ("[Response.json(1)]", FOR_GOOD, "[0] is a Response;"),

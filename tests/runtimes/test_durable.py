@@ -82,7 +82,7 @@ def test_requests_of_the_web_are_refused_and_a_direct_call_is_told_the_way(funct
         reply = function.request(method, path, b"a=1", {"content-type": "application/x-www-form-urlencoded"})
         assert (reply.status, b"http: {}" in reply.body) == (status, False)
     assert (direct := function.request("POST", "/", b"{}", JSON)).failure == (400, "VALIDATION_ERROR", False)
-    assert "call it by `kn-lambda invoke` or by an event" in direct.message
+    assert "use `kn-lambda invoke` or send an event" in direct.message
 
 
 def test_events_go_back_to_the_platform_as_calls_that_it_keeps(function):

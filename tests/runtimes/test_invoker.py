@@ -9,7 +9,7 @@ from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.waiting import wait_for
 
-GIVEN_UP = "a handler did not end in time and cannot be stopped; the instance ends to be replaced"
+GIVEN_UP = "a handler timed out and cannot be stopped; exiting so that the instance is replaced"
 NEVER = {"do": "late", "seconds": 3600}
 
 
@@ -68,7 +68,9 @@ def test_calls_over_the_limit_wait_and_do_not_begin_if_nobody_waits_for_them(run
     assert [call.result().result["data"] for call in staying] == [0, 1, 2]
     wait_for_calls(function, 0)
     assert (function.stop(), function.lines.count("holding")) == (0, places)
-    gone = [each for each in function.records() if each.get("error", "").startswith("the caller has gone")]
+    gone = [
+        each for each in function.records() if each.get("error", "").startswith("the client disconnected")
+    ]
     assert {each["cloudevent"]["id"] for each in gone} == {f"gone-{n}" for n in range(5)}
 
 

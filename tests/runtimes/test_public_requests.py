@@ -89,7 +89,7 @@ def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_
 def test_a_function_does_not_start_with_a_guard_that_keeps_nobody_out(launch, name, text):
     ended, why = launch("web", **WEB, **PUBLIC, **GUARDS | {name: text}).last_words()
     assert ended == 78
-    assert why.startswith(f"{name} cannot guard the public address; allowed: ")
+    assert why.startswith(f"{name} is not a valid secret for the public URL; expected ")
 
 
 def send_head(function, headers, length, method="POST"):

@@ -59,7 +59,7 @@ def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actio
     assert actions.send(most).result == "é" * most["times"]
     assert actions.request("POST", "/", json.dumps(more).encode(), JSON).result == "é" * more["times"]
     assert (refused := actions.send(more)).failure == FOR_GOOD
-    assert "the result has 8372226 bytes, at most 8372224 are allowed" in refused.message
+    assert "the result is 8372226 bytes, but at most 8372224 are allowed" in refused.message
 
 
 @pytest.mark.parametrize(
@@ -68,11 +68,11 @@ def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actio
         ("validation", INVALID, "."),
         ("runtime", FOR_GOOD, "."),
         ("permission", FOR_GOOD, "."),
-        ("read_only", FOR_GOOD, "; a function can write files below /tmp only$"),
-        ("read_only_database", FOR_GOOD, "; a function can write files below /tmp only$"),
+        ("read_only", FOR_GOOD, "; functions can only write files under /tmp$"),
+        ("read_only_database", FOR_GOOD, "; functions can only write files under /tmp$"),
         ("permanent", FOR_GOOD, "."),
         ("exit", FOR_GOOD, "."),
-        ("not_json", FOR_GOOD, "the handler's result is not JSON"),
+        ("not_json", FOR_GOOD, "the handler's result is not JSON-serializable"),
         ("retryable", TRANSIENT, "."),
         ("network", TRANSIENT, "."),
         ("exhausted", EXHAUSTED, "."),
@@ -144,10 +144,10 @@ def test_a_connection_that_nobody_answers_is_named_whether_the_client_or_the_cal
             replies = [function.send({"do": "silent", "silent": port, "seconds": n}) for n in (seconds, 3600)]
             if all("it waits" in reply.message for reply in replies):
                 break
-    named = f"it waits for a connection to 127.0.0.1:{port}, which does not answer; "
+    named = f"it is still trying to connect to 127.0.0.1:{port}; "
     for reply in replies:
         assert reply.failure == TRANSIENT
-        assert reply.message.endswith(named + "functions reach port 443 and their `connections`")
+        assert reply.message.endswith(named + "functions can only reach port 443 and their `connections`")
 
 
 @pytest.mark.parametrize(

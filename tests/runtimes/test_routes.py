@@ -35,7 +35,7 @@ def test_settings_that_are_wrong_are_reported_all_at_once(launch):
 
 def test_a_port_that_is_taken_is_reported(plain, launch):
     status, why = launch("plain", PORT=str(plain.port)).last_words()
-    assert (status, why.partition(":")[0]) == (1, "the port cannot be served")
+    assert (status, why.partition(":")[0]) == (1, "cannot listen on the port")
 
 
 def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(plain):

@@ -116,35 +116,35 @@ def importing(line):
     return {"parser.py": "import prices", "prices.py": line, "teas.py": "TEA = 3"}
 
 
-OTHERS = "default, lambdaHandler; it exports work: name one of them so, or deploy with --handler parser.work,"
+OTHERS = "default, lambdaHandler; found work; rename one of them, or deploy with --handler parser.work ("
 
 
 @by_language(
     "code, wanted, told",
     python=[
-        ("def work(e): pass", "", "it has work"),
-        ({"other.py": ""}, "", "there is other"),
-        ("", "jobs.run", "no module jobs in the code folder; there is parser"),
+        ("def work(e): pass", "", "found work"),
+        ({"other.py": ""}, "", "found other"),
+        ("", "jobs.run", "no module jobs in the code folder; found parser"),
         ("def handler(): pass", "", "takes 0 arguments"),
         ("def handler(a, b, c): pass", "", "takes 3 arguments"),
-        ("def handler(a, *, b): pass", "", "needs the keyword argument b"),
+        ("def handler(a, *, b): pass", "", "requires the keyword argument b"),
         ("def handler(event): yield 1", "", "is a generator"),
         ("async def handler(event): yield 1", "", "is a generator"),
         ("class handler:\n  def __init__(self, e): pass", "", "defines no function"),
-        (importing("from .teas import TEA"), "", "line 1); leave the dots out: `from teas import TEA`"),
-        (importing("from . import teas"), "", "(prices.py, line 1); leave the dots out: `import teas`"),
-        ("print('done')", "", "parser defines no function; it seems to be a plain script"),
+        (importing("from .teas import TEA"), "", "line 1); use an absolute import: `from teas import TEA`"),
+        (importing("from . import teas"), "", "(prices.py, line 1); use an absolute import: `import teas`"),
+        ("print('done')", "", "parser defines no function; it appears to be a script"),
     ],
     nodejs=[
         ("exports.Tea = class {}; exports.work = () => 1", "", OTHERS),
-        ("require('./nope')", "", "is the file there"),
-        ({"other.js": ""}, "", "there is other.js: name the file parser.js, or deploy with"),
+        ("require('./nope')", "", "does the file exist"),
+        ({"other.js": ""}, "", "found other.js; name the file parser.js, or deploy with"),
         ("", "jobs.run", "no module jobs in the code folder"),
         ({"parser.js": "", "../outside.js": EXPORTS_RUN}, "../outside.run", "no module ../outside"),
         ("exports.handler = (e, c, done) => 1", "", "takes 3 arguments"),
         ("exports.handler = function* () {}", "", "is a generator"),
-        ("exports.handler = class {}", "", "parser exports no function; it seems"),
-        ({"parser.mjs": "import './own'", "own.js": ""}, "", "name its extension?"),
+        ("exports.handler = class {}", "", "parser exports no function; it appears"),
+        ({"parser.mjs": "import './own'", "own.js": ""}, "", "include its extension?"),
         ("throw 'bad'", "", "thrown: bad"),
     ],
 )
@@ -155,14 +155,14 @@ def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wa
 @by_language(
     "code, status, told",
     python=[
-        ("import sys; sys.exit(3)", 78, "ended itself with sys.exit(3)"),
+        ("import sys; sys.exit(3)", 78, "called sys.exit(3)"),
         ("import nope", 78, "No module named 'nope' (parser.py, line 1); is it in requirements.txt?"),
         ("def handler(:", 78, "SyntaxError"),
         ("1/0", 1, "ZeroDivisionError: division by zero (parser.py, line 1)"),
         ("eval('1 +')", 1, "SyntaxError: invalid syntax"),
     ],
     nodejs=[
-        ("process.exit(3)", 78, "ended itself with process.exit(3)"),
+        ("process.exit(3)", 78, "called process.exit(3)"),
         ("\nrequire('nope')", 78, "(parser.js, line 2); is it in package.json?"),
         ("exports.handler = (", 78, "SyntaxError"),
         ("throw new Error('bad')", 1, "Error: bad (parser.js, line 1)"),
@@ -180,4 +180,4 @@ def test_a_refusal_at_the_start_says_by_its_status_whether_it_may_pass(launch, l
 def test_typescript_runs_where_node_runs_it(load):
     runs = load("exports.handler = () => !!process.features.typescript", "")
     said = load({"app.ts": "export const handler = (): string => 'called';"}, "app.handler")
-    assert ("called" if runs else "app.ts is TypeScript, which Node.js runs by itself from 22.18 on") in said
+    assert ("called" if runs else "app.ts is TypeScript, which requires Node.js 22.18 or later") in said

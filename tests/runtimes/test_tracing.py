@@ -122,7 +122,7 @@ def test_opentelemetrys_variables_decide_what_is_sent(traced, collector, env, fl
     handed_on = [function.send(FACTS, traceparent=sent).result["traceparent"] for sent in (UNSAMPLED, LATER)]
     assert [each[-2:] for each in handed_on] == flags
     assert (function.stop(), len(collector.spans)) == (0, spans)
-    assert any(each["message"].startswith("no spans are sent") for each in function.records()) == warns
+    assert any(each["message"].startswith("span export is disabled") for each in function.records()) == warns
 
 
 def calls(function, number):
@@ -139,7 +139,7 @@ def test_calls_go_on_while_the_collector_is_away_or_breaks_off_its_answers(run):
         server.settimeout(PATIENCE_SECONDS)
         function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{server.getsockname()[1]}")
         assert function.send({}).status == 200
-        assert function.wait_for_record(message="spans are lost")["level"] == "warning"
+        assert function.wait_for_record(message="spans were dropped")["level"] == "warning"
         server.listen()
         for _ in range(2):
             assert function.send({}).status == 200

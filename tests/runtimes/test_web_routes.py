@@ -22,7 +22,7 @@ INTERFACES = {
 FORM = {"content-type": "application/x-www-form-urlencoded"}
 FORWARDED = {"x-forwarded-for": "10.0.0.1", "host": "lambda-acme-p1.knative-lambda-local"}
 LONG = "x" * 300_000
-NOT_BY_GATEWAY = f"paths below {OWN_PATHS}/ are the platform's, and not served by the gateway"
+NOT_BY_GATEWAY = f"paths under {OWN_PATHS}/ are reserved for the platform and not served through the gateway"
 REQUESTS = [
     ("GET", "/", "", {}, 200, ["GET", "/", "", "", ""]),
     ("GET", "/a%20b/%C3%BC?x=1&x=%26", "", {}, 200, ["GET", "/a b/ü", "x=1&x=%26", "", ""]),
@@ -73,7 +73,7 @@ def test_requests_are_counted_and_logged_and_errors_of_the_server_and_late_strea
     with pytest.raises(http.client.IncompleteRead):
         web.request("GET", "/endless")
     lines = [logged(web, *each) for each in (("/status", 404), ("/status", 502), ("/raise", 500))]
-    told = f"RUNTIME_ERROR; the function's log has the reason under {lines[2]['correlation_id']}"
+    told = f"RUNTIME_ERROR; for details, search the function's log for {lines[2]['correlation_id']}"
     assert [line["level"] for line in lines] == ["info", "error", "error"]
     assert "a secret" in lines[2]["error"]
     assert raised.data == {"error": told}
@@ -107,7 +107,7 @@ def test_a_stream_arrives_as_it_is_made_ends_with_its_caller_and_is_broken_off_i
 def test_an_event_is_a_post_whose_status_decides_on_another_try(web, data, status, part, wanted):
     reply = web.send(data)
     found = reply.data[part]
-    assert part == "result" or found.pop("message").endswith(f"as POST /, which answered {data}: so")
+    assert part == "result" or found.pop("message").endswith(f"as POST /, which returned {data}: so")
     assert (reply.status, found) == (status, wanted)
 
 
@@ -139,7 +139,7 @@ def test_requests_and_events_reach_an_own_server_as_calls_and_the_function_ends_
     with contextlib.suppress(OSError):
         function.request("GET", "/exit")
     assert function.exit_status() == 1
-    assert any("server has ended with the status 3" in line for line in function.lines)
+    assert any("server exited with status 3" in line for line in function.lines)
 
 
 @side_by_side(languages=BOTH)
@@ -170,4 +170,4 @@ def test_an_own_server_cannot_take_the_functions_port_and_is_told_of_its_own(lau
     port = str(free_port(0))
     status, why = launch("own_server", **OWN, PORT=port, FIXED=port).last_words()
     assert status == 1
-    assert why.endswith("status 1; it has to listen on the port in $PORT")
+    assert why.endswith("status 1; it must listen on the port in $PORT")

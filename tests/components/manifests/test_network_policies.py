@@ -383,13 +383,16 @@ def test_policies_get_the_port_of_the_pods(ports, port):
 @pytest.mark.parametrize(
     ("spec", "told"),
     [
-        ({"selector": SELECTOR, "ports": [{"port": 80}]}, "on port 5432, which has only 80"),
-        ({"externalName": "db.example.com"}, "selects no pods: give the network of its addresses"),
+        (
+            {"selector": SELECTOR, "ports": [{"port": 80}]},
+            "on port 5432, but the Service only has the ports 80",
+        ),
+        ({"externalName": "db.example.com"}, "selects no pods; specify the CIDR range of its addresses"),
         (None, "selects no pods"),
     ],
 )
 def test_a_service_that_no_policy_can_open_is_refused(spec, told):
-    what = "orders-db leads to the Service postgres in the namespace data"
+    what = "orders-db refers to the Service postgres in the namespace data"
     with pytest.raises(NoPods, match=f"{what}.*{told}"):
         behind(DATABASE, spec)
 

@@ -198,7 +198,7 @@ def test_a_secret_is_read_and_not_shown():
 def test_a_stack_file_is_refused_until_it_has_the_account_that_its_comments_ask_for(name):
     text = (STACKS / f"Pulumi.{name}.yaml").read_text()
     completed = re.sub(r"^  # (?=[\w-]+:\w+: )", "  ", text, flags=re.MULTILINE)
-    with pytest.raises(SettingsError, match="awsAccountId is not set, and images are in ECR") as refused:
+    with pytest.raises(SettingsError, match="awsAccountId is required for ECR") as refused:
         of_stack(yaml.safe_load(text)["config"])
     assert len(refused.value.problems) == 1
     assert set(re.findall(r"\d{12}", text)) == {ACCOUNT}, "nobody's account"

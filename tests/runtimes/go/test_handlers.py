@@ -79,9 +79,9 @@ def test_answers_for_api_gateways_and_bytes_say_what_they_are(taking, kind, resu
 @pytest.mark.parametrize(
     ("kind", "told"),
     [
-        ("nan", "not JSON: lines[1].sum: unsupported value: NaN;"),
-        ("channel", "not JSON: jobs: unsupported type: chan int;"),
-        ("itself", "not JSON: unsupported value: +Inf;"),
+        ("nan", "not JSON-serializable: lines[1].sum: unsupported value: NaN;"),
+        ("channel", "not JSON-serializable: jobs: unsupported type: chan int;"),
+        ("itself", "not JSON-serializable: unsupported value: +Inf;"),
     ],
 )
 def test_an_answer_that_cannot_be_sent_says_why_and_is_not_tried_again(taking, kind, told):

@@ -9,7 +9,7 @@ from runtimes.python.wrapper.install_packages import for_this_python
 from tests.runtimes.toolchains import add_wrapper, write
 
 TELLING_PIP = ["python", "-c", "import sys; print(*sys.argv[1:])"]
-FIRST = "requirements.txt says what is installed; Pipfile do not count"
+FIRST = "installing dependencies from requirements.txt; ignoring Pipfile"
 
 
 @pytest.mark.parametrize(

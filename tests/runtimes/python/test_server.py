@@ -121,7 +121,7 @@ def serving(**limits):
         (b"", b"", b""),
         (b"GET / HT", b"HTTP/1.1 408", b"head"),
         (HEAD + b"Content-Length: 9\r\n\r\na", b"HTTP/1.1 408", b"body"),
-        (HEAD + b"Content-Length: 1\r\n" * 2 + b"\r\n" + GET, b"HTTP/1.1 400", b"length is given twice"),
+        (HEAD + b"Content-Length: 1\r\n" * 2 + b"\r\n" + GET, b"HTTP/1.1 400", b"length is duplicated"),
     ],
 )
 def test_a_silent_a_slow_and_a_refused_peer_are_let_go(sent, begins, told):

@@ -35,27 +35,27 @@ async def test_a_change_is_planned_then_done_once_and_outdates_other_plans(autho
 
     first, again = await confirm(author, planned), await confirm(author, planned)
 
-    shows(first, "command.function.rollback rolled_back", "You went back to revision 1, as revision 3")
+    shows(first, "command.function.rollback rolled_back", "You rolled back to revision 1 as revision 3")
     shows(again, "command.function.rollback: skipped")
-    assert (first.url.path, words(await author.get(HELLO)).count("Go back")) == (HELLO, 1)
+    assert (first.url.path, words(await author.get(HELLO)).count("Roll back")) == (HELLO, 1)
     page = await confirm(author, outdated)
-    assert "The function has changed since you looked: nothing was done" in words(page)
+    assert "The function changed after your preview, so nothing was applied" in words(page)
 
 
 async def test_a_change_that_is_none_or_is_invalid_says_so(author):
     for type, data, status, said in [
-        (f"{NEWER}invoke.sync", "{}", 200, "invoke.sync would run acme/hello, and changes nothing of it"),
-        (PROMOTE, "{}", 200, "Nothing would change: revision 1 of lambda-acme-hello gets all"),
+        (f"{NEWER}invoke.sync", "{}", 200, "invoke.sync would invoke acme/hello without changing it"),
+        (PROMOTE, "{}", 200, "No changes: revision 1 of lambda-acme-hello will receive all"),
         (PROMOTE, '{"percent": 100}', 200, 'formaction="/console/events" name="as" value="fields"'),
         (DELETE, "{", 400, "data: malformed JSON"),
-        (DELETE + HOSTILE, "{}", 400, "is not known"),
+        (DELETE + HOSTILE, "{}", 400, "unknown event type"),
         (ROLLBACK, '{"revision": "nine"}', 400, "nine"),
     ]:
         shows(await plan(author, type, data), said, status=status)
 
 
 async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_more(author, hello):
-    offers = {"/console": 'href="/console/events"', HELLO: "Delete", EDITOR: "Show what it would change"}
+    offers = {"/console": 'href="/console/events"', HELLO: "Delete", EDITOR: "Preview changes"}
     assert all([offer in (await author.get(path)).text for path, offer in offers.items()])
 
     hello.give("name=ann rights=operate")
@@ -63,7 +63,7 @@ async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_m
     assert not any([offer in (await author.get(path)).text for path, offer in offers.items()])
     retry = f"{NEWER}command.build.retry"
     for refused in (await plan(author, DELETE), await plan(author, retry, '{"s3_prefix": "draft/"}')):
-        shows(refused, "this token has no right to deploy", status=403)
+        shows(refused, "this token lacks the deploy permission", status=403)
     done = await confirm(author, await plan(author, retry, '{"force": true}'))
     assert done.url.path.startswith("/console/builds/")
 
@@ -88,12 +88,12 @@ async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason
     assert 'class="count"' not in (await ann.get("/console", headers={"sec-fetch-mode": "same-origin"})).text
     shows(
         await ann.get("/console/plans"),
-        "globex/ reports Somebody wants to delete it , 31 January "
-        "deletes: the function, with revision 1; cost: up to $33.67 a month less",
+        "globex/ reports Someone wants to delete it , 31 January "
+        "deletes: the function (revision 1); cost: up to $33.67 per month less",
     )
     shows(
         await ann.get(address),
-        "because of the rule no-deleting Deletes: the function, with revision 1. What will happen",
+        "required by gate no-deleting Deletes: the function (revision 1). Planned changes",
         "delete Service knative-lambda-local/lambda-globex-reports",
         "33.67",
         f"kn-lambda approve {world.plan_id}",
@@ -102,8 +102,8 @@ async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason
 
     await ann.post(f"{address}/reject", data={"reason": "still needed"})
 
-    shows(await ann.get("/console/plans"), "No plan waits")
-    assert "ann has rejected this change of globex/reports: still needed" in (await ann.get(address)).text
+    shows(await ann.get("/console/plans"), "No plans are pending approval")
+    assert "ann rejected this change to globex/reports: still needed" in (await ann.get(address)).text
     shows(await ann.get("/console/functions/globex/reports"), "still needed")
 
 
@@ -111,7 +111,7 @@ async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(
     world.turn_to("acme/hello", OTHER_CODE)
     await world.deploy(OTHER_DIGEST)
     parked = await confirm(ann, await plan(ann, DELETE))
-    shows(parked, "Somebody else has to approve it")
+    shows(parked, "another user must approve it")
     assert "Approve" not in words(parked)
     assert (await ann.post(f"{parked.url.path}/approve")).status_code == 403
 
@@ -143,14 +143,14 @@ async def test_edited_code_and_earlier_revisions_are_compared_with_what_runs_by_
 
     late = await author.post(EDITOR, data=mine)
 
-    shows(late, "Other code was deployed since you began: nothing was done", "- return 2")
+    shows(late, "while you were editing, so your changes were not deployed", "- return 2")
     assert typed(late)["file:parser.py"] == mine["file:parser.py"]
-    shows(planned := await author.post(EDITOR, data=typed(late)), "This is what would happen")
+    shows(planned := await author.post(EDITOR, data=typed(late)), "This is a preview")
     assert (await confirm(author, planned)).url.path.startswith("/console/builds/")
 
     shows(await author.get(EDITOR), HOSTILE)
     shows(earlier := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
-    assert "Show what it would change" not in earlier.text
+    assert "Preview changes" not in earlier.text
     assert [await author.status(f"{EDITOR}?revision={number}") for number in "9x"] == [404, 400]
 
 
@@ -158,8 +158,9 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
     for template, language, *shown in [
         ("call", "go", "parser.go", "Hello, "),
         ("event", "typescript", "parser.ts", 'name="on" value="order.created"'),
-        ("clock", "nodejs", "parser.js", 'name="schedule" value="0 * * * *"'),
-        ("steps", "go", "parser.py", "aws-durable-execution-sdk-python=="),
+        ("cron", "nodejs", "parser.js", 'name="schedule" value="0 * * * *"'),
+        ("workflow", "go", "parser.py", "aws-durable-execution-sdk-python=="),
+        ("request", "python", "parser.py", 'name="template" value="http"'),
         ("poem", "cobol", "parser.py", "Hello, "),
     ]:
         shows(await author.get(f"{NEW}?template={template}&language={language}"), *shown, 'value="acme/"')
@@ -168,13 +169,13 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
 
     page = await author.post(NEW, data={**given, "reason": "adds VAT"})
 
-    shows(page, "Its first revision is being built")
+    shows(page, "The first revision is building")
     found = await hello.automation.describe(FunctionId("acme", "vat"))
     wanted = found["configuration"]
     assert (page.url.path, found["events"][0]["reason"]) == ("/console/functions/acme/vat", "adds VAT")
     assert wanted["env"] == {"CURRENCY": "CHF", "HANDLER_EVENT": "data", "RATE": "8.1"}
     assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
-    for template, setting, on in [("event", "on", "order.paid"), ("steps", "durable", "")]:
+    for template, setting, on in [("event", "on", "order.paid"), ("workflow", "durable", "")]:
         code = starter(template, "python").code
         await author.post(
             NEW, data={"name": f"acme/{template}", "template": template, "code": code, "on": on}
@@ -184,14 +185,14 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
 
 async def test_a_refused_function_keeps_its_form_and_a_deleted_one_frees_its_name(author, hello):
     for changed, why in [
-        ({"name": "acme/hello"}, "acme/hello exists already"),
-        ({"name": "vat"}, "write TEAM/NAME"),
-        ({"name": "a b/c"}, "write TEAM/NAME"),
+        ({"name": "acme/hello"}, "acme/hello already exists"),
+        ({"name": "vat"}, "must be TENANT/NAME"),
+        ({"name": "a b/c"}, "must be TENANT/NAME"),
         ({"variables": "CURRENCY"}, "'CURRENCY' has no '='"),
         ({"schedule": "at night"}, "spec.schedules"),
         ({"timeout": "soon"}, "spec.timeoutSeconds"),
         ({"language": "cobol"}, "allowed: python, nodejs, typescript, go"),
-        ({"template": "poem"}, "there is no template 'poem'"),
+        ({"template": "poem"}, "unknown template 'poem'"),
     ]:
         given = {"name": "acme/vat", "code": f"# {HOSTILE}\ndef handler(event): ...", **changed}
         shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
@@ -216,15 +217,15 @@ async def test_a_function_is_called_with_a_payload_that_stays_in_the_form(author
     answering(hello, 200, result={"statusCode": 200, "body": {"said": HOSTILE}})
     page = await call('{"a": 1}')
     shows(page, f'"said": "{HOSTILE}"', '{"a": 1}</textarea>', """kn-lambda invoke acme/hello '{"a": 1}'""")
-    assert re.search(r"Answer after [\d.]+ ms", words(page))
+    assert re.search(r"Response after [\d.]+ ms", words(page))
     ((_, event, _),) = hello.functions.called
     assert (event["type"], event["data"]["payload"]) == (f"{NEWER}invoke.sync", {"a": 1})
 
     answering(hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"})
     text = words(page := await call(""))
     assert re.search('href="/console/runs/[0-9a-f]{16}"', page.text)
-    assert re.search(r"no such order The function answered 422 after [\d.]+ ms\. Why did it fail\?", text)
-    assert "Where it failed line 3" in text
+    assert re.search(r"no such order The function returned status 422 after [\d.]+ ms\. View failure", text)
+    assert "Stack trace line 3" in text
 
 
 async def test_every_served_type_and_no_other_has_a_form(author):
@@ -244,7 +245,7 @@ INLINE[".spec.source.inline.code"] = f"def handler(event):\n    return 2 < 3  # 
 async def test_a_form_is_planned_or_keeps_its_values_beside_their_errors_as_fields_or_as_json(author):
     soon = INLINE | {".spec.timeoutSeconds": "soon"}
     for typed, status, *texts in [
-        (INLINE | {".spec.timeoutSeconds": "30"}, 200, "nothing has happened yet", '"timeoutSeconds": 30'),
+        (INLINE | {".spec.timeoutSeconds": "30"}, 200, "No changes have been made", '"timeoutSeconds": 30'),
         (soon, 400, HOSTILE, "<option selected>inline</option>", 'value="soon"', 'aria-invalid="true"'),
         (soon, 400, '<a href="#field-.spec.timeoutSeconds">spec.timeoutSeconds: "soon" is not'),
         (INLINE | {".spec.schedules": "[1,"}, 400, "[1,</textarea>", "spec.schedules: malformed JSON"),
@@ -256,7 +257,7 @@ async def test_a_form_is_planned_or_keeps_its_values_beside_their_errors_as_fiel
         page = await author.post(EVENTS, data={"type": PROMOTE, "subject": "acme/hello", **typed})
         shows(page, *texts, status=status)
 
-    for data, why in {'{"percent": 60, "more": 1}': "it holds what no field", "{": "malformed JSON"}.items():
+    for data, why in {'{"percent": 60, "more": 1}': "the form cannot show", "{": "malformed JSON"}.items():
         page = await author.get(EVENTS, params={"type": PROMOTE, "data": data})
         shows(page, f"{data}</textarea>", why, status=page.status_code)
 
@@ -265,13 +266,17 @@ async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(reader, emp
     empty.give("rights=deploy")
     empty.automation.subscribers.replace(SUBSCRIBERS)
     for typed, status, told in [
-        ({}, 200, "It was sent It starts shop/prices . To follow it: kn-lambda logs --correlation "),
+        (
+            {},
+            200,
+            "Event sent The event triggers shop/prices . To view the logs: kn-lambda logs --correlation ",
+        ),
         ({"own": "order.craeted"}, 400, "(did you mean order.created?)"),
-        ({"own": PROMOTE}, 400, "this is a type of the platform"),
+        ({"own": PROMOTE}, 400, "this is a platform event type"),
         ({"own": ""}, 400, "type"),
         ({"team": "crm"}, 400, "order.created"),
         ({"data": "{"}, 400, "data: malformed JSON"),
     ]:
         page = await reader.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
-        shows(page, told, "price.* starts shop/labels", status=status)
-        assert ("It was sent" in page.text) == (status == 200)
+        shows(page, told, "price.* triggers shop/labels", status=status)
+        assert ("Event sent" in page.text) == (status == 200)

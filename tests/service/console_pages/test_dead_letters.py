@@ -62,8 +62,8 @@ async def test_a_call_and_its_letter_are_one_row_and_the_latest_come_first(clien
 
     rows = re.findall(r'<th scope="row"><a href="/console/([a-z-]+)/[^>]+>([^<]+)', page.text)[:4]
     assert [page for page, _ in rows] == ["dead-letters", "runs", "runs", "dead-letters"]
-    assert [title for _, title in rows] == ["order 3", "order 2", "order 1", "call"]
-    shows(page, "5 events given up, and kept as dead letters", "order 2 shop/ prices KeyError: 'vat'")
+    assert [title for _, title in rows] == ["order 3", "order 2", "order 1", "invocation"]
+    shows(page, "5 events in the dead-letter queue", "order 2 shop/ prices KeyError: 'vat'")
     shows(page, "order 17 The event was invalid")
     assert "parser.start" not in page.text
 
@@ -79,11 +79,15 @@ async def test_the_page_of_a_letter_is_that_of_its_call(client, world, program):
         assert (page.url.path, f"&#34;e-{order}&#34;" in page.text) == (run, True)
         if action == "retry":
             program.refusing = True
-            shows(await client.post(f"{run}/retry"), "not sent again: the broker answered 503", status=503)
+            shows(
+                await client.post(f"{run}/retry"),
+                "Could not retry the run: the Broker returned 503",
+                status=503,
+            )
             program.refusing = False
             await client.post(f"{run}/retry")
         else:
-            await press(client, await follow(client, page, "Throw away"))
+            await press(client, await follow(client, page, "Discard"))
         assert (len(program.sent), event_id in left(program)) == (action == "retry", False)
 
 
@@ -92,69 +96,73 @@ async def test_a_cause_lists_its_letters_oldest_first_and_each_shows_its_event_a
     answer = json.dumps({"error": {"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"}})
     program.keep("e-6", code="422", knativeerrordata=encoded(answer))
 
-    cause = await follow(client, PATH, "The receiver took too long")
-    letter = await follow(client, cause, "call")
-    failed = await follow(client, PATH, "The function's code failed", "call")
+    cause = await follow(client, PATH, "The subscriber timed out")
+    letter = await follow(client, cause, "invocation")
+    failed = await follow(client, PATH, "The function's code failed", "invocation")
 
     assert re.findall(r"acme/ (\w+)", words(cause)) == ["hello", "resize", "newest"]
     assert ('href="/console/functions/acme/resize"' in cause.text, "order 17" in cause.text) == (True, False)
-    shows(letter, '"name": "e-1"', "What its receiver answered", HOSTILE)
-    assert re.search(r"kn-lambda dead show [0-9a-f]{12}", letter.text)
-    shows(failed, "A call for acme/hello was given up", "KeyError: 'vat' The function's code failed")
+    shows(letter, '"name": "e-1"', "Subscriber response", HOSTILE)
+    assert re.search(r"kn-lambda dlq show [0-9a-f]{12}", letter.text)
+    shows(
+        failed,
+        "An invocation for acme/hello was moved to the dead-letter queue",
+        "KeyError: 'vat' The function's code failed",
+    )
 
 
 async def test_letters_of_a_cause_are_replayed_after_their_number_is_confirmed(client, program):
-    ask = await follow(client, f"{PATH}?cause=timeout", "Send all again")
-    shows(ask, "Send 2 again", "kn-lambda dead replay --cause timeout")
+    ask = await follow(client, f"{PATH}?cause=timeout", "Retry all")
+    shows(ask, "Retry 2 events", "kn-lambda dlq replay --cause timeout")
     assert program.sent == []
 
-    shows(await press(client, ask), "2 events sent again")
+    shows(await press(client, ask), "2 events retried")
     assert sorted(event["id"] for event in program.sent) == ["e-1", "e-2"]
-    assert "took too long" not in words(await client.get(PATH))
+    assert "timed out" not in words(await client.get(PATH))
 
     program.refusing = True
     done = await press(client, await client.get(f"{PATH}/replay?cause=validation_error"))
-    shows(done, "0 events sent again", "1 event could not be sent")
+    shows(done, "0 events retried", "1 event could not be retried")
     assert left(program) == ["e-3"]
 
 
 async def test_only_the_letters_that_were_asked_about_are_deleted(client, program):
-    ask = await follow(client, f"{PATH}?cause=validation_error", "order 17", "Throw away")
-    shows(ask, "Throw 1 away")
-    shows(await press(client, ask), "1 event thrown away")
+    ask = await follow(client, f"{PATH}?cause=validation_error", "order 17", "Discard")
+    shows(ask, "Discard 1 event")
+    shows(await press(client, ask), "1 event discarded")
     assert left(program) == ["e-1", "e-2"]
 
     ask = await client.get(f"{PATH}/purge?cause=timeout")
     (program.folder / "e-1.json").unlink()
     program.keep("e-4", code="504", at=datetime.datetime.now(datetime.UTC).isoformat())
-    shows(await press(client, ask, looked=int(time.time()) - 60), "1 event thrown away")
+    shows(await press(client, ask, looked=int(time.time()) - 60), "1 event discarded")
     assert (left(program), program.sent) == (["e-4"], [])
 
 
 async def test_letters_are_in_the_poison_queue_after_three_replays(client, program):
     program.keep("e-5", code="504", replaycount="3")
-    shows(await client.get(f"{PATH}?place=poison"), "took too long : 1, sent again too often")
-    shows(letter := await follow(client, f"{PATH}?cause=timeout&place=poison", "call"), "3 times")
+    shows(await client.get(f"{PATH}?place=poison"), "timed out : 1 (retry limit exceeded)")
+    shows(letter := await follow(client, f"{PATH}?cause=timeout&place=poison", "invocation"), "3 times")
 
-    done = await press(client, ask := await follow(client, letter, "Throw away"))
+    done = await press(client, ask := await follow(client, letter, "Discard"))
 
-    assert re.search("kn-lambda dead purge [0-9a-f]{12} --poison", words(ask))
-    assert "too often" not in words(await follow(client, done, "What has failed"))
+    assert re.search("kn-lambda dlq purge [0-9a-f]{12} --poison", words(ask))
+    assert "retry limit" not in words(await follow(client, done, "Failures"))
     assert left(program) == ["e-1", "e-2", "e-3"]
 
 
 async def test_errors_about_dead_letters_are_pages_and_readers_are_offered_no_change(client, world):
     for path, status, said in [
-        (f"{PATH}?cause=nothing", 404, "there are no such dead letters"),
-        (f"{PATH}/{'0' * 32}", 404, "there is no such letter"),
-        (f"{PATH}/purge", 404, "there are no such dead letters"),
-        (f"{PATH}/replay?letter={'0' * 32}", 200, "They are not there any more"),
+        (f"{PATH}?cause=nothing", 404, "no matching dead letters found"),
+        (f"{PATH}/{'0' * 32}", 404, "dead letter not found"),
+        (f"{PATH}/purge", 404, "no matching dead letters found"),
+        (f"{PATH}/replay?letter={'0' * 32}", 200, "no longer exist"),
         (f"{PATH}?cause=conflict", 200, "0 events"),
     ]:
         shows(await client.get(path), said, status=status)
 
     world.give("rights=read")
-    assert "Send all again" not in (await client.get(f"{PATH}?cause=timeout")).text
+    assert "Retry all" not in (await client.get(f"{PATH}?cause=timeout")).text
 
 
 async def test_the_letters_program_takes_a_session_in_a_header_only(client, program):
@@ -173,9 +181,9 @@ async def test_without_the_letters_program_the_page_has_the_calls_alone(reader, 
         holder="rights=operate,data",
         dead_letters_url=f"http://127.0.0.1:{unused_tcp_port}",
     )
-    shows(await reader.get(PATH), "Nothing has failed lately")
+    shows(await reader.get(PATH), "No recent failures")
     world.fail_call(PRICES, 1, 2, 3)
 
-    shows(await client_of(world).get(PATH), "did not answer", "order 1", status=503)
-    assert "did not answer" in refusal(await client_of(world).get("/api/dlq"), 503)
+    shows(await client_of(world).get(PATH), "did not respond", "order 1", status=503)
+    assert "did not respond" in refusal(await client_of(world).get("/api/dlq"), 503)
     assert await client_of(world).status("/console") == 200

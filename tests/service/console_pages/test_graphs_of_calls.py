@@ -67,8 +67,8 @@ async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client
 
     *_, page = [await client.get("/console") for _ in range(3)]
 
-    shows(page, "Last 24 hours Calls tp1/ p1")
-    assert chart(page).get("aria-label") == "1,248 calls, 48 failed"
+    shows(page, "Last 24 hours Invocations tp1/ p1")
+    assert chart(page).get("aria-label") == "1,248 invocations, 48 failed"
     assert ([bars.get("d").count("M") for bars in chart(page)], "1,248" in words(page)) == ([24, 24], True)
     (asked,) = [one.query for one in prometheus.requests]
     assert (float(asked["start"]) + 23 * 3600, float(asked["end"])) == (1_700_000_100, 1_700_000_100)
@@ -77,7 +77,7 @@ async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client
     prometheus.handler = lambda request: Answer(400, {"status": "error", "error": HOSTILE})
     shows(page := await client.get("/console"), "tp1/")
     assert "Last 24 hours" not in page.text
-    shows(await client.get(PAGE), f"Not known: Prometheus does not tell of calls: {HOSTILE}")
+    shows(await client.get(PAGE), f"Unavailable: cannot query Prometheus for invocations: {HOSTILE}")
 
 
 async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
@@ -86,9 +86,9 @@ async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
     values = {"calls": "12", "errors": "1", "median": "0.0123", "slow": "NaN", "instances": "2"}
     prometheus.series = [({"series": name}, value) for name, value in values.items()]
     for is_quick, fresh_seconds, said, queries in [
-        *[(False, 60, "Not known: calls are being counted", 1)] * 2,
-        (True, 60, "Calls 720 Failed 60 Instances now 2 12 a minute", 1),
-        (False, 0, "in the last hour, up to 12: 720, of which 60 failed.", 2),  # what was known before
+        *[(False, 60, "Unavailable: invocation statistics are being computed", 1)] * 2,
+        (True, 60, "Invocations 720 Failed 60 Replicas 2 12 per minute", 1),
+        (False, 0, "in the last hour, peaking at 12: 720, of which 60 failed.", 2),  # what was known before
     ]:
         monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10 if is_quick else 0.02)
         monkeypatch.setattr(statistics, "FRESH_SECONDS", fresh_seconds)
@@ -104,5 +104,5 @@ async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
     prometheus.series = []
     prometheus.is_quick.set()
     monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10)
-    while "None in the last hour." not in words(await client.get(PAGE)):
+    while "No invocations in the last hour." not in words(await client.get(PAGE)):
         await asyncio.sleep(0.01)

@@ -47,12 +47,12 @@ async def test_pages_have_a_strict_content_policy_and_texts_of_users_are_never_m
 async def test_errors_are_pages(reader):
     for path, status, said in [
         ("/console/functions/acme/nobody", 404, "there is no function acme/nobody"),
-        ("/console/functions/%3Cb%3E/x", 404, "allowed are 1 to 63 letters"),
-        ("/console/builds/build-0", 404, "there is no such build"),
-        (f"/console/runs/{'0' * 16}", 404, "there is no such run"),
-        ("/console/runs/x", 404, "there is no such run"),
+        ("/console/functions/%3Cb%3E/x", 404, "allowed: 1 to 63 letters"),
+        ("/console/builds/build-0", 404, "build not found"),
+        (f"/console/runs/{'0' * 16}", 404, "run not found"),
+        ("/console/runs/x", 404, "run not found"),
         ("/console?phase=gone", 400, "phase"),
-        ("/console/nothing/here", 404, "the console has no such page"),
+        ("/console/nothing/here", 404, "page not found"),
     ]:
         shows(page := await reader.get(path), said, status=status)
         assert page.headers["content-type"].startswith("text/html")
@@ -72,8 +72,8 @@ async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_p
     page = await ann.get("/console")
 
     shows(page, f"acme/ resize The last build failed : {HOSTILE}")
-    shows(page, "globex/ reports A change waits for approval : ")
-    order = "2 need attention .* resize .* 2 under way .* hello Revision 1 is not ready .* invoice A build"
+    shows(page, "globex/ reports A change is pending approval : ")
+    order = "2 need attention .* resize .* 2 in progress .* hello Revision 1 is not ready .* invoice A build"
     assert re.search(order, words(page))
     for address, names in {
         "/console?q=HELLO&phase=": ["acme/hello"],
@@ -86,7 +86,7 @@ async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_p
             found += re.findall(r'<tr id="([^"]+)"', text)
             address = "".join(re.findall(r'href="([^"]+)" rel="next"', text))
         assert sorted(found) == names
-    shows(await ann.get("/console?q=nobody"), "No function is like that")
+    shows(await ann.get("/console?q=nobody"), "No matching functions")
 
 
 @pytest.fixture
@@ -125,11 +125,11 @@ async def test_a_query_is_made_once_for_many_tabs():
 
 
 async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello):
-    shows(await author.post(f"{HELLO}/drift"), "Its objects are as they were applied")
+    shows(await author.post(f"{HELLO}/drift"), "Drift none detected")
 
     del hello.cluster.objects[next(key for key in hello.cluster.objects if key[0] == "ConfigMap")]
 
-    shows(page := await author.post(f"{HELLO}/drift"), "Changed by others")
+    shows(page := await author.post(f"{HELLO}/drift"), "Drift Object Expected Actual")
     assert "gone" in words(page)
 
 
@@ -139,8 +139,8 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
 
     shows(
         page,
-        "3 calls failed since revision 2 KeyError: 'vat' in parser.py, line 8",
-        "with a change by Ada. Revision 1 had no such failure. Go back to revision 1",
+        "3 invocations failed since revision 2 KeyError: 'vat' in parser.py, line 8",
+        "after a change by Ada. Revision 1 did not have this failure. Roll back to revision 1",
         "3 times, last 1 min ago order 10489 , order 10467 , order 10451",
         "Ada deployed revision 2 fix rounding 26 min ago , a1b2c3d , 2 files",
         "Ben deployed revision 1 prices with many items",
@@ -148,13 +148,13 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
         'href="?day"',
     )
     assert re.search(
-        r"what it starts order\.created shop/checkout 2,\d{3} an hour rate\.changed from no function "
-        r"shop/prices price\.set shop/labels 2,\d{3} an hour audit no function takes it ",
+        r"Event flow order\.created shop/checkout 2,\d{3} per hour rate\.changed not emitted by any function "
+        r"shop/prices price\.set shop/labels 2,\d{3} per hour audit no subscribers ",
         words(page),
     )
-    shows(await mia.get("/console"), "3 calls failed")
-    shows(await mia.get(f"{PAGE}?day"), "Calls an hour in the last day", "of which 3 failed")
-    shows(await mia.get(f"{PAGE}?log=nope"), "None of its last 8 lines has this text")
+    shows(await mia.get("/console"), "3 invocations failed")
+    shows(await mia.get(f"{PAGE}?day"), "Invocations per hour in the last day", "of which 3 failed")
+    shows(await mia.get(f"{PAGE}?log=nope"), "No matches in the last 8 log lines")
     shows(found := await mia.get(f"{PAGE}?log=ORDER 10492"), "order 10492: 2 items")
     assert "order 10493" not in words(found)
 
@@ -170,7 +170,7 @@ async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
 
     page = await client_of(world).get("/console/functions/tp1/p1?log=order=17")
 
-    shows(page, "charged order=17", "earlier ones: Loki is away")
+    shows(page, "charged order=17", "earlier lines: Loki is away")
 
 
 @cases(
@@ -196,7 +196,7 @@ def test_a_step_is_found_in_the_code_by_its_name(texts, place):
 async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):
     await reader.tell(binary(data={}), "/events")
     page = await reader.get(PLATFORM)
-    shows(page, "This replica ready", "storage answers", "Carried out 0 Refused 1 Beyond a rate 0 Failed 0")
+    shows(page, "This replica ready", "storage available", "Processed 0 Rejected 1 Rate limited 0 Failed 0")
     assert "kn-lambda" not in words(page)
 
     check = AsyncMock(return_value={"storage": f"no bucket {HOSTILE}", "state": "ok"})
@@ -208,7 +208,7 @@ async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(rea
     monkeypatch.setattr(health, "REUSE_SECONDS", 0)
     monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
     page = await reader.get(PLATFORM)
-    shows(page, "This replica not ready", f"storage does not answer no bucket {HOSTILE}", "kn-lambda doctor")
+    shows(page, "This replica not ready", f"storage unavailable no bucket {HOSTILE}", "kn-lambda doctor")
     assert check.await_count > 2
 
 
@@ -223,10 +223,14 @@ async def test_the_platform_has_builds_that_run_and_wait_unless_the_cluster_is_a
 
     page = await browser.get(PLATFORM)
 
-    builds = re.findall(r"(running|waits, place \d) build-\S+ acme/(\w+)", words(page))
-    assert builds == [("running", "first"), ("waits, place 1", "second"), ("waits, place 2", "third")]
+    builds = re.findall(r"(running|queued, position \d) build-\S+ acme/(\w+)", words(page))
+    assert builds == [("running", "first"), ("queued, position 1", "second"), ("queued, position 2", "third")]
     links = re.findall(r'href="(/console/builds/[^"]+)"', page.text)
     assert [await browser.status(link) for link in links] == [200] * 3
     world.observer.jobs = Mock(side_effect=DependencyUnavailable("the API server does not answer"))
     world.clock.forward(seconds=60)
-    shows(await browser.get(PLATFORM), "Not known: the API server does not answer", "kn-lambda doctor")
+    shows(
+        await browser.get(PLATFORM),
+        "The build queue is unavailable: the API server does not answer",
+        "kn-lambda doctor",
+    )

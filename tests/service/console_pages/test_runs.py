@@ -27,13 +27,13 @@ async def test_a_failed_run_shows_its_code_data_and_log_and_the_outcome_of_its_r
         "Ada deployed revision 2, 26 min ago : fix rounding",
     )
     answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"})
-    shows(await mia.post(f"{path}/retry"), "You sent it again", "Send again to revision 2")
+    shows(await mia.post(f"{path}/retry"), "You retried it", "Retry on revision 2")
 
     answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
-    shows(page := await mia.post(f"{path}/retry"), "It succeeded when it was sent again")
+    shows(page := await mia.post(f"{path}/retry"), "A retry succeeded")
 
     assert (page.url.path, orders(shopping)) == (path, [10451] * 2)
-    assert "Send again to revision" not in words(page)
+    assert "Retry on revision" not in words(page)
 
 
 async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_markup(mia, shopping):
@@ -42,26 +42,31 @@ async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_ma
 
     refused = await mia.post(f"{run}/retry")
 
-    shows(refused, "It was not sent again: the event of this call is not kept", "Show its data", status=409)
-    shows(await mia.get(f"{run}?data"), "Its data is not kept: it is no dead letter, or no longer.")
+    shows(
+        refused,
+        "Could not retry the run: the event of this invocation is not stored",
+        "Show event data",
+        status=409,
+    )
+    shows(await mia.get(f"{run}?data"), "the event is not in the dead-letter queue.")
     for path in (PAGE, run, "/console"):
         shows(await mia.get(path), HOSTILE)
 
 
 @cases(
-    ("Send all again", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
-    ("Send 3 again", "They failed with KeyError: 'vat' .", [10451, 10467, 10489]),
+    ("Retry all", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
+    ("Retry 3", "Error: KeyError: 'vat'", [10451, 10467, 10489]),
 )
 async def test_failed_calls_are_retried_together_once_their_number_is_confirmed(
     link, said, sent, mia, shopping
 ):
     shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
     ask = await follow(mia, PAGE, link)
-    shows(ask, f"Send {len(sent)} failed calls again", "Their events go to revision 2", said)
+    shows(ask, f"Retry {len(sent)} failed invocations", "The events are sent to revision 2", said)
     shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)  # after the question
     answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
 
-    shows(await press(mia, ask), f"{len(sent)} calls sent again")
+    shows(await press(mia, ask), f"{len(sent)} invocations retried")
     assert sorted(orders(shopping)) == sent
 
 
@@ -71,16 +76,16 @@ async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, s
 
     done = await press(mia, await mia.get(f"{PAGE}/retry"))
 
-    shows(done, "3 calls sent again", "4 calls did not succeed", HOSTILE)
-    shows(done, f'/console/runs/{gone}">order 7</a>: the event of this call is not kept')
+    shows(done, "3 invocations retried", "4 invocations failed", HOSTILE)
+    shows(done, f'/console/runs/{gone}">order 7</a>: the event of this invocation is not stored')
 
 
 async def test_retries_stop_at_an_unreached_function_and_at_the_time_limit(mia, shopping, monkeypatch):
     shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
     monkeypatch.setattr(runs, "AT_ONCE", 1)
     for seconds, said, tried in [
-        (-1, "0 calls sent again 3 calls are left. Go on", 0),
-        (20, "It stopped there: the function was not reached. 2 calls are left.", 1),
+        (-1, "0 invocations retried 3 invocations remain. Continue", 0),
+        (20, "Stopped early: the function was not reached. 2 invocations remain.", 1),
     ]:
         monkeypatch.setattr(runs, "RETRY_SECONDS", seconds)
         shows(await press(mia, await mia.get(f"{PAGE}/retry")), said)
@@ -96,14 +101,14 @@ async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
     monkeypatch.setattr("service.rest.runs.progress_of", far)
     page = await mia.get(f"/console/runs/{entries[0].run_id}")
 
-    shows(page, "page 3, 30 %", '<progress value="0.3"', "Cancel this Job")
-    shows(page, "A Job of shop/prices began 5 min ago , and goes on.")
-    assert "It failed" not in words(page)
-    shows(await mia.get(PAGE), "Jobs All runs all prices began 5 min ago")
+    shows(page, "page 3, 30%", '<progress value="0.3"', "Cancel Job")
+    shows(page, "This Job of shop/prices started 5 min ago and is still running.")
+    assert 'class="broke"' not in page.text
+    shows(await mia.get(PAGE), "Jobs All runs all prices started 5 min ago")
 
     ended = begun + datetime.timedelta(minutes=4)
     shopping.parts.runs.add([replace(entries[0], kind=SUCCEEDED, at=ended, result='{"prices": 7}')])
-    shows(await mia.get(page.url.path), "A Job of shop/prices succeeded 1 min ago", '"prices": 7')
+    shows(await mia.get(page.url.path), "This Job of shop/prices succeeded 1 min ago", '"prices": 7')
 
 
 async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shopping):
@@ -120,7 +125,7 @@ async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shoppin
     page = await mia.get(f"/console/runs/{run}/way")
 
     text = words(page)
-    way = "shop/checkout new order .* shop/checkout call e-1 was handled .* shop/prices .* &lt;b id=injected"
+    way = "shop/checkout new order .* shop/checkout invocation e-1 succeeded .* shop/prices .* &lt;b id=injected"
     assert re.search(way, text)
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text
     assert (await mia.get(f"/console/runs/{shopping.failed}/way")).status_code == 404

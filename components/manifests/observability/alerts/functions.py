@@ -55,7 +55,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"count({_named(scope.service('knative_lambda_unknown_functions'))})",
         lasts="2m",
         severity=CRITICAL,
-        summary="{{ $value }} running functions are missing from the state store. Their invocations and "
+        summary="{{ $value }} running functions are missing from the state backend. Their invocations and "
         "deployments fail.",
         command="kn-lambda doctor",
     )
@@ -102,14 +102,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"{looks('drifted')} - {looks('healed')} >= 1",
         lasts="0m",
         summary="Functions have drifted: their Kubernetes objects were modified after deployment.",
-        command=scope.log("a function has drifted"),
+        command=scope.log("function has drifted"),
     )
     yield Alert(
         name="DriftChecksFailing",
         when=f"{looks('failed')} >= 3",
         lasts="10m",
         summary="Drift detection or drift correction is failing.",
-        command=scope.log("drift cannot be looked for"),
+        command=scope.log("failed to detect or repair drift"),
     )
 
 

@@ -88,14 +88,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="0m",
         summary="{{ $value }} events of type {{ $labels.event_type }} were dropped because they have no "
         "thirdpartyid.",
-        command=scope.log("an event starts nothing"),
+        command=scope.log("event not delivered"),
     )
     yield Alert(
         name="EventProcessingTimeout",
         when=f"{rate(scope.service('knative_lambda_event_timeouts_total'), '5m')} > 0.1",
         lasts="2m",
         summary="{{ $value | humanize }} events per second exceed the request timeout.",
-        command=scope.log("late work"),
+        command=scope.log("background processing of an event"),
     )
     posted = scope.service(requests, _POST)
     limited = scope.service(errors, 'error_type="rate_limit_exceeded"')
@@ -147,7 +147,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="5m",
         summary="An outgoing event has been pending for {{ $value | humanizeDuration }} because its sink "
         "is not accepting events.",
-        command=scope.log("an event could not be sent"),
+        command=scope.log("failed to send an event"),
     )
     given_up = scope.service("knative_lambda_outbox_events_total", 'outcome="refused"')
     yield Alert(
@@ -156,7 +156,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="0m",
         summary="{{ $value | humanize }} outgoing events of kind {{ $labels.kind }} were dropped because "
         "their sink rejected them.",
-        command=scope.log("an event was refused and is given up"),
+        command=scope.log("event rejected by the sink"),
     )
     expired = scope.service("knative_lambda_gated_plans_total", 'outcome="expired"')
     yield Alert(
@@ -172,7 +172,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"max({scope.service('knative_lambda_durable_overdue_runs')}) > 0",
         lasts="5m",
         summary="{{ $value }} durable runs are overdue and have not resumed.",
-        command=scope.log("a durable run is looked after again later"),
+        command=scope.log("failed to process a durable run"),
     )
     runs = total(scope.service("knative_lambda_durable_runs_total"))
     yield Alert(
@@ -180,13 +180,13 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"max({scope.service('knative_lambda_durable_storage_unsafe')}) > 0 and {runs} > 0",
         lasts="0m",
         summary="Durable functions are using storage that may lose their steps.",
-        command=scope.log("no new durable functions"),
+        command=scope.log("rejecting new durable functions"),
     )
     yield Alert(
         name="StateStorageUnsafe",
         when=f"max({scope.service('knative_lambda_state_storage_unsafe')}) > 0",
         lasts="0m",
-        summary="The state store lacks working conditional writes. Only locks prevent replicas from "
+        summary="The state backend lacks working conditional writes. Only locks prevent replicas from "
         "overwriting each other's function records.",
         command=scope.log("stacks use locks"),
     )

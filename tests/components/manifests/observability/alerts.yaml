@@ -19,12 +19,12 @@
     up{$service,pod="a"}: (1|0)x10
     up{$service,pod="b"}: 0x10
   at: 2m
-  fires: ["No pod of the automation service answers Prometheus: events are not carried out."]
+  fires: ["The control plane is down: Prometheus cannot scrape any of its pods. Events are not processed."]
 - alert: BuilderServiceDown
   case: nothing is there to be asked
   series: {}
   at: 2m
-  fires: ["No pod of the automation service answers Prometheus: events are not carried out."]
+  fires: ["The control plane is down: Prometheus cannot scrape any of its pods. Events are not processed."]
 - alert: DependencyServiceDown
   case: one pod cannot reach the storage
   series:
@@ -33,7 +33,7 @@
     knative_lambda_dependency_up{$service,pod="a",dependency="state"}: 1x10
   at: 1m
   labels: {dependency: storage}
-  fires: ["The automation service cannot reach storage."]
+  fires: ["The control plane cannot reach storage."]
 - alert: HttpErrorRateHigh
   case: over a twentieth, and more than one event's tries, are server errors; probes and functions' errors are none
   series:
@@ -42,7 +42,7 @@
     errors_total{$service,error_type="system_error"}: 0+(7|5|7)x20
     http_requests_total{$service,method="GET",path="/ready",status="503"}: 0+60x20
   at: 10m
-  fires: ["5.263% of requests are answered with a server error."]
+  fires: ["5.263% of requests return a server error."]
 - alert: HighEventFailureRate
   case: over a tenth, five in five minutes, of several functions; what is refused or beyond a rate is the sender's
   series:
@@ -55,7 +55,7 @@
   at: 10m
   ends: 13m
   labels: {event_type: t}
-  fires: ["11.11% of events of type t fail."]
+  fires: ["11.11% of events of type t are failing."]
 - alert: HighEventFailureRate
   case: they are for no function, and not one event at each of the replicas
   series:
@@ -63,7 +63,7 @@
     knative_lambda_failing_events{$service,event_type="t",pod="1..5"}: (1|2)x20
   at: 10m
   labels: {event_type: t}
-  fires: ["100% of events of type t fail."]
+  fires: ["100% of events of type t are failing."]
 - alert: EventsWithheld
   case: the first ones have no third party; one of another third party may be meant for nobody
   series:
@@ -72,7 +72,7 @@
   at: 1m
   ends: 16m
   labels: {event_type: order.paid}
-  fires: ["1400 events order.paid were lost: they have no thirdpartyid."]
+  fires: ["1400 events of type order.paid were dropped because they have no thirdpartyid."]
 - alert: MetricsMissing
   case: RabbitMQ answers, and tells nothing of its queues; one that is away has its own alert
   series:
@@ -82,20 +82,20 @@
     container_memory_working_set_bytes{$ours,container="service"}: 1x20
   at: 5m
   labels: {source: RabbitMQ's queues}
-  fires: ["Prometheus has no metrics of RabbitMQ's queues: the alerts that need them cannot fire."]
+  fires: ["Prometheus has no metrics from RabbitMQ's queues. Alerts that depend on them cannot fire."]
 - alert: PoisonMessageDetected
   case: more than one in ten seconds is refused
   series:
     knative_lambda_events_total{$service,event_type="unknown",outcome="refused"}: 0+(5|7)x20
   at: 6m
   labels: {event_type: unknown}
-  fires: ["Events of type unknown are refused, 116.7m a second."]
+  fires: ["Events of type unknown are being rejected at 116.7m per second."]
 - alert: EventProcessingTimeout
   case: more than one in ten seconds runs out of time
   series:
     knative_lambda_event_timeouts_total{$service,event_type="network.notifi.lambda.build.start"}: 0+(5|7)x20
   at: 7m
-  fires: ["116.7m events a second are not done in their request's time."]
+  fires: ["116.7m events per second exceed the request timeout."]
 - alert: EventsRateLimited
   case: over a fifth of five minutes' events are sent back
   series:
@@ -103,7 +103,7 @@
     http_requests_total{$service,method="POST",path="/",status="429"}: 0x9 0+(19|24)x40
     errors_total{$service,error_type="rate_limit_exceeded"}: 0x9 0+(19|24)x40
   at: 20m
-  fires: ["24% of events are sent back for want of room."]
+  fires: ["24% of events are rejected because the control plane is at capacity."]
 - alert: EventProcessingSlow
   case: over a twentieth of five minutes' events take longer than ten seconds; direct calls may
   series:
@@ -112,7 +112,7 @@
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="15.0"}: 0+100x50
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="+Inf"}: 0+100x50
   at: 20m
-  fires: ["The slowest 5 % of events take 10.83s or more."]
+  fires: ["The 95th percentile of event processing time is 10.83s."]
 - alert: EventProcessingSlow
   case: a few are slow, and there are no others
   series:
@@ -131,7 +131,7 @@
     knative_lambda_queue_limit{$service,pod="a"}: 100x10
     knative_lambda_queue_limit{$service,pod="b"}: 100x10
   at: 5m
-  fires: ["A pod's queue is 81% full; what is too much is sent back."]
+  fires: ["A pod's event queue is 81% full. Events are rejected when it is full."]
 - alert: ConsumerHighMemoryUsage
   case: a pod uses more than four fifths of its limit; a function's memory is the function's business
   series:
@@ -165,7 +165,7 @@
     knative_lambda_outbox_age_seconds{$service,pod="a"}: (300|0+60)x30
     knative_lambda_outbox_age_seconds{$service,pod="b"}: 0x30
   at: 11m
-  fires: ["An event has waited for 11m 0s: its sink takes none."]
+  fires: ["An outgoing event has been pending for 11m 0s because its sink is not accepting events."]
 - alert: OutboxEventsRefused
   case: the sink refuses events; what failed is sent again
   series:
@@ -174,7 +174,7 @@
   at: 1m
   ends: 16m
   labels: {kind: lifecycle}
-  fires: ["15 events of lifecycle were given up: their sink refused."]
+  fires: ["15 outgoing events of kind lifecycle were dropped because their sink rejected them."]
 - alert: GatedPlansExpire
   case: nobody looked at a plan; others are approved
   interval: 60m
@@ -183,26 +183,26 @@
     knative_lambda_gated_plans_total{$service,outcome="approved"}: 0+1x30
   at: 60m
   ends: 1500m
-  fires: ["1 plans expired in a day: nobody approved or rejected them."]
+  fires: ["1 plans expired in the last 24 hours without being approved or rejected."]
 - alert: DurableRunsOverdue
   case: nobody goes on with two runs
   series:
     knative_lambda_durable_overdue_runs{$service}: (0|2)x20
   at: 5m
-  fires: ["2 runs of durable functions were to go on, and have not."]
+  fires: ["2 durable runs are overdue and have not resumed."]
 - alert: DurableStorageUnsafe
   case: the storage lets several writers create the same object, at last also for a durable function
   series:
     knative_lambda_durable_storage_unsafe{$service}: 1x30
     knative_lambda_durable_runs_total{$service,outcome="begun"}: 0x10 (0|1)x20
   at: 11m
-  fires: ["Durable functions run on a storage that may lose their steps."]
+  fires: ["Durable functions are using storage that may lose their steps."]
 - alert: StateStorageUnsafe
   case: the storage was changed for one that lets several writers be first
   series:
     knative_lambda_state_storage_unsafe{$service}: 0x10 (0|1)x20
   at: 11m
-  fires: ["Only locks keep replicas from overwriting each other's records of functions."]
+  fires: ["The state backend lacks working conditional writes. Only locks prevent replicas from overwriting each other's function records."]
 
 - alert: BuildFailureRateHigh
   case: over a tenth, and three in a quarter of an hour, fail for other reasons than their code
@@ -213,7 +213,7 @@
     build_failures_total{$service,reason="dockerfile"}: 0+(1|0|.7)x60
     build_failures_total{$service,reason="dependency_install"}: 0+(.05|0|.07)x60
   at: 20m
-  fires: ["12% of builds fail, and not for their code."]
+  fires: ["12% of builds are failing for reasons other than their code."]
 - alert: KanikoOOMKilled
   case: the first build that runs out of memory
   series:
@@ -229,7 +229,7 @@
     build_duration_seconds_bucket{$service,status="success",le="120.0"}: 0+100x129
     build_duration_seconds_bucket{$service,status="success",le="+Inf"}: 0+100x129
   at: 62m
-  fires: ["The slowest 5 % of builds take 1m 38s or more."]
+  fires: ["The 95th percentile of build duration is 1m 38s."]
 - alert: BuildJobStuck
   case: a build of more than twenty minutes
   series:
@@ -242,7 +242,7 @@
   series:
     kube_job_status_active{$ours,job_name="kaniko-build-a-b-1"}: (4|5)x30
   at: 10m
-  fires: ["5 builds run; there is room for 5, further ones wait."]
+  fires: ["5 builds are running. The limit is 5, and additional builds are queued."]
 - alert: BuildContextsFailing
   case: over a twentieth, and three in a quarter of an hour, cannot be started; other events do not count
   series:
@@ -251,7 +251,7 @@
     knative_lambda_failing_events{$service,event_type="io.knative.lambda.command.service.update",function="lambda-a-1..2"}: 1x60
     knative_lambda_events_total{$service,event_type="network.notifi.lambda.service.delete",outcome="failed"}: 0+9x60
   at: 20m
-  fires: ["6% of builds cannot be started."]
+  fires: ["6% of builds are failing to start."]
 - alert: BuildContextSlow
   case: over a twentieth of a quarter of an hour's builds take fifteen seconds to start
   series:
@@ -259,7 +259,7 @@
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="network.notifi.lambda.build.start",le="30.0"}: 0+100x75
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="network.notifi.lambda.build.start",le="+Inf"}: 0+100x75
   at: 31m
-  fires: ["The slowest 5 % of builds take 19.29s or more to be started."]
+  fires: ["The 95th percentile of the time to start a build is 19.29s."]
 - alert: ServiceCreationFailing
   case: over a twentieth, and three in a quarter of an hour, of several functions, cannot be rolled out
   series:
@@ -268,7 +268,7 @@
     knative_lambda_failing_events{$service,event_type="network.notifi.lambda.build.complete",$ab}: 3x60
     knative_lambda_failing_events{$service,event_type="network.notifi.lambda.build.complete",function="lambda-c-d"}: (1|1|_|1)x60
   at: 20m
-  fires: ["6% of finished builds cannot be rolled out."]
+  fires: ["6% of completed builds are failing to deploy."]
 
 - alert: RabbitMQDown
   case: the only node is away for more than two minutes; others in its namespace do not count
@@ -277,7 +277,7 @@
     up{$rabbitmq,job="exporter"}: 1x30
   at: 6m
   ends: 13m
-  fires: ["RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered."]
+  fires: ["RabbitMQ is down: Prometheus cannot scrape any node. Events are neither accepted nor delivered."]
   next: kubectl -n rabbitmq-dev get pods,events
 - alert: RabbitMQDown
   case: all nodes are gone with their Service; one of several may be
@@ -285,7 +285,7 @@
     up{$rabbitmq,job="rabbitmq-cluster-dev",instance="1"}: (0x30|_x30)
     up{$rabbitmq,job="rabbitmq-cluster-dev",instance="2..3"}: (1x30|_x30)
   at: 2m
-  fires: ["RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered."]
+  fires: ["RabbitMQ is down: Prometheus cannot scrape any node. Events are neither accepted nor delivered."]
   next: kubectl -n rabbitmq-dev get pods,events
 - alert: DeliveryPartDown
   case: no pod takes dead letters
@@ -293,7 +293,7 @@
     up{$dead_letters}: (1|0)x10
   at: 2m
   labels: {component: dead-letters}
-  fires: ["No pod of dead-letters answers Prometheus: the events for it may be lost."]
+  fires: ["Prometheus cannot scrape any pod of dead-letters. Events sent to it may be lost."]
   next: kubectl -n knative-lambda-dev get deployments,pods -l app.kubernetes.io/component=dead-letters
 - alert: RabbitMQNoConsumers
   case: a Trigger's dispatcher is gone, events wait, no later Broker has replaced it, and its function starts
@@ -305,7 +305,7 @@
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-dev.lambda-c-d.1f"}: 1x10
   at: 2m
   labels: {queue: knative-lambda-dev.lambda-a-b.1f, function: lambda-a-b}
-  fires: ["Nothing takes events from knative-lambda-dev.lambda-a-b.1f; 3 wait."]
+  fires: ["Queue knative-lambda-dev.lambda-a-b.1f has no consumer, and 3 events are waiting."]
 - alert: RabbitMQNoConsumers
   case: the source is gone; some queues, and those of other environments, need no consumer here
   series:
@@ -319,7 +319,7 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-stg.lambda-a-b.1f"}: 3x10
   at: 2m
   labels: {queue: lambda-events-dev}
-  fires: ["Nothing takes events from lambda-events-dev; 3 wait."]
+  fires: ["Queue lambda-events-dev has no consumer, and 3 events are waiting."]
 - alert: RabbitMQQueueBacklog
   severity: critical
   case: more than a thousand events wait; a queue's replicas count once, and a function's is its own business
@@ -328,7 +328,7 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: 2000x20
   at: 5m
   labels: {queue: knative-lambda-dev.knative-lambda-foreign-events.1f}
-  fires: ["1001 events wait in knative-lambda-dev.knative-lambda-foreign-events.1f."]
+  fires: ["1001 events are waiting in queue knative-lambda-dev.knative-lambda-foreign-events.1f."]
 - alert: RabbitMQQueueBacklog
   severity: warning
   case: more than a hundred events wait
@@ -336,13 +336,13 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev"}: (100|101)x20
   at: 10m
   labels: {queue: lambda-events-dev}
-  fires: ["101 events wait in lambda-events-dev."]
+  fires: ["101 events are waiting in queue lambda-events-dev."]
 - alert: DLQGrowingRapidly
   case: more than one a second
   series:
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 0x9 0+(57|72)x40
   at: 19m
-  fires: ["1.2 dead letters come a second."]
+  fires: ["1.2 events per second are being dead-lettered."]
 - alert: DLQAboveThreshold
   case: the Broker's and the last queue hold more than a hundred together; events to deliver do not count
   series:
@@ -350,13 +350,13 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: (40|41)x20
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: 900x20
   at: 10m
-  fires: ["101 dead letters wait."]
+  fires: ["101 events are in the dead-letter queue."]
 - alert: DeadLettersTooOld
   case: there are some for an hour, since Prometheus began
   series:
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: (0|1)x140
   at: 60m
-  fires: ["There have been dead letters for an hour, the longest that one is to wait."]
+  fires: ["The dead-letter queue has not been empty for an hour, which is the longest that a dead letter should wait."]
 - alert: DeadLetterQueueNotEmpty
   case: one for five minutes
   series:
@@ -369,7 +369,7 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev-poison"}: (0|1)x20
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 5x20
   at: 1m
-  fires: ["1 events died again after every replay; no further one is tried."]
+  fires: ["1 events failed on every replay and will not be retried again."]
 - alert: DeadLetterReplaysFail
   case: five replays and passes within half an hour come to nothing
   series:
@@ -377,7 +377,7 @@
     dlq_replay_passes_total{$dead_letters,outcome="held_back"}: 0+(.11|.12)x90
     dlq_replay_passes_total{$dead_letters,outcome="done"}: 0+1x90
   at: 35m
-  fires: ["5.1 replays or passes in 30 minutes came to nothing."]
+  fires: ["5.1 dead-letter replays or replay passes failed in the last 30 minutes."]
 
 - alert: FunctionErrorRateHigh
   case: over a hundredth of a function's calls, and five in ten minutes, fail; replicas count the same ones
@@ -388,15 +388,15 @@
   at: 15m
   ends: 20m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["5 calls of a/b failed in ten minutes."]
-  next: kn-lambda get a/b
+  fires: ["5 invocations of a/b failed in the last 10 minutes."]
+  next: kn-lambda describe a/b
 - alert: FunctionErrorRateHigh
   case: its processes die before they are scraped
   series:
     knative_lambda_failed_calls{$service,$ab}: 27x20
   at: 5m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["27 calls of a/b failed in ten minutes."]
+  fires: ["27 invocations of a/b failed in the last 10 minutes."]
 - alert: FunctionErrorRateHigh
   case: its pod restarts three times in an hour, and no call is known
   series:
@@ -405,7 +405,7 @@
     kube_pod_container_status_restarts_total{$ours,pod="of-another"}: 0+1x40
   at: 15m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["3 calls of a/b failed in ten minutes."]
+  fires: ["3 invocations of a/b failed in the last 10 minutes."]
 - alert: FunctionErrorRateHigh
   case: one event is delivered again and again
   series:
@@ -420,22 +420,22 @@
   at: 2m
   ends: 6m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["a/b does not work: its revision does not start, or nothing reaches it."]
-  next: kn-lambda get a/b
+  fires: ["a/b is unavailable: its revision does not start, or events cannot reach it."]
+  next: kn-lambda describe a/b
 - alert: FunctionEventsFail
   case: they go on failing; a single failure is remembered for five minutes
   series:
     knative_lambda_failing_events{$service,$ab,event_type="t"}: 1x(5|30) stale
   at: 10m
   labels: {function: lambda-a-b, name: a/b, event_type: t}
-  fires: ["Events of type t for a/b fail again and again."]
+  fires: ["Events of type t for a/b are failing repeatedly."]
 - alert: FunctionsUnknown
   case: the state's bucket is empty; replicas see the same functions
   series:
     knative_lambda_unknown_functions{$service,function="lambda-a-1..12",pod="a"}: (_|1)x9
     knative_lambda_unknown_functions{$service,function="lambda-a-1..12",pod="b"}: (_|1)x9
   at: 2m
-  fires: ["The state has lost 12 functions that run: their calls and deployments fail."]
+  fires: ["12 running functions are missing from the state backend. Their invocations and deployments fail."]
 - alert: FunctionBacklog
   severity: critical
   case: more than a thousand events wait; the platform's queues have another alert
@@ -445,8 +445,8 @@
     up{$ours,$ab,pod="1..2"}: 1x20
   at: 5m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["1001 events wait for a/b, which takes them more slowly than they come."]
-  next: kn-lambda get a/b
+  fires: ["1001 events are queued for a/b, which processes them more slowly than they arrive."]
+  next: kn-lambda describe a/b
 - alert: FunctionBacklog
   severity: warning
   case: more than a hundred wait, and no pod tells its name
@@ -454,7 +454,7 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: (100|101)x20
   at: 10m
   labels: {function: lambda-a-b}
-  fires: ["101 events wait for lambda-a-b, which takes them more slowly than they come."]
+  fires: ["101 events are queued for lambda-a-b, which processes them more slowly than they arrive."]
   next: kn-lambda ls
 - alert: ParserConsistentlySlow
   case: most calls of ten minutes take longer than half a minute; Prometheus 2 and 3 write the bound differently
@@ -465,7 +465,7 @@
     knative_lambda_function_duration_seconds_count{$ours,function="lambda-a-b",pod="2"}: 0+100x70
   at: 30m
   labels: {function: lambda-a-b}
-  fires: ["Most calls of lambda-a-b take longer than 30 seconds."]
+  fires: ["Most invocations of lambda-a-b take longer than 30 seconds."]
 - alert: FunctionColdStartSlow
   case: more than ten seconds
   series:
@@ -482,13 +482,13 @@
     knative_lambda_drift_checks_total{$service,outcome="healed",pod="1"}: 0 (2|1)x40
   at: 1m
   ends: 31m
-  fires: ["Functions are not as they were deployed: somebody has changed their objects."]
+  fires: ["Functions have drifted: their Kubernetes objects were modified after deployment."]
 - alert: DriftChecksFailing
   case: three looks in half an hour
   series:
     knative_lambda_drift_checks_total{$service,outcome="failed",pod="1"}: 0+(.09|.11)x90
   at: 38m
-  fires: ["Functions cannot be looked at for drift, or not be healed."]
+  fires: ["Drift detection or drift correction is failing."]
 
 - alert: EventsAvailabilityBudgetBurn
   severity: critical
@@ -500,7 +500,7 @@
     knative_lambda_failing_events{$service,function="lambda-a-1..2"}: 1x90
   at: 3m
   labels: {namespace: knative-lambda-dev, slo: events-availability}
-  fires: ["Events do not fail: 0.7% do not; the objective allows 0.1 %."]
+  fires: ["The objective \"Events are processed successfully\" is at risk: the error rate is 0.7%, and the error budget is 0.1 %."]
 - alert: EventsAvailabilityBudgetBurn
   severity: critical
   case: they failed for a while, and no longer do
@@ -528,7 +528,7 @@
     knative_lambda_failing_events{$service,function="lambda-a-1..2"}: 1x90
   at: 20m
   labels: {namespace: knative-lambda-dev, slo: events-availability}
-  fires: ["Events do not fail: 0.11% do not; the objective allows 0.1 %."]
+  fires: ["The objective \"Events are processed successfully\" is at risk: the error rate is 0.11%, and the error budget is 0.1 %."]
 - alert: EventsLatencyBudgetBurn
   severity: critical
   case: more than thirty of a hundred take longer than three seconds
@@ -537,7 +537,7 @@
     knative_lambda_event_processing_time_seconds_count{$service,event_type="t"}: 0+100x10
   at: 3m
   labels: {namespace: knative-lambda-dev, slo: events-latency}
-  fires: ["Events are answered within 3 s: 31% do not; the objective allows 5 %."]
+  fires: ["The objective \"Events receive a response within 3 s\" is at risk: the error rate is 31%, and the error budget is 5 %."]
 - alert: EventsLatencyBudgetBurn
   severity: warning
   case: more than five do
@@ -547,7 +547,7 @@
     knative_lambda_event_processing_time_seconds_count{$service,event_type="t"}: 0+100x10
   at: 20m
   labels: {namespace: knative-lambda-dev, slo: events-latency}
-  fires: ["Events are answered within 3 s: 6% do not; the objective allows 5 %."]
+  fires: ["The objective \"Events receive a response within 3 s\" is at risk: the error rate is 6%, and the error budget is 5 %."]
 - alert: BuildsBudgetBurn
   severity: critical
   case: more than thirty of a hundred cannot be pushed; wrong Dockerfiles do not count
@@ -558,7 +558,7 @@
     build_failures_total{$service,reason="dockerfile"}: 0+100x10
   at: 3m
   labels: {namespace: knative-lambda-dev, slo: builds}
-  fires: ["Builds succeed, unless their code is at fault: 31% do not; the objective allows 5 %."]
+  fires: ["The objective \"Builds succeed (excluding errors in function code)\" is at risk: the error rate is 31%, and the error budget is 5 %."]
 - alert: BuildsBudgetBurn
   severity: warning
   case: more than five cannot
@@ -570,7 +570,7 @@
     build_failures_total{$service,reason="dockerfile"}: 0+100x10
   at: 20m
   labels: {namespace: knative-lambda-dev, slo: builds}
-  fires: ["Builds succeed, unless their code is at fault: 6% do not; the objective allows 5 %."]
+  fires: ["The objective \"Builds succeed (excluding errors in function code)\" is at risk: the error rate is 6%, and the error budget is 5 %."]
 - alert: FunctionsBudgetBurn
   severity: critical
   case: more than six of a hundred calls fail, of three functions
@@ -581,7 +581,7 @@
     knative_lambda_failed_calls{$service,function="lambda-a-3"}: (5|4|5)x20
   at: 7m
   labels: {namespace: knative-lambda-dev, slo: functions}
-  fires: ["Calls of functions succeed: 7% do not; the objective allows 1 %."]
+  fires: ["The objective \"Function invocations succeed\" is at risk: the error rate is 7%, and the error budget is 1 %."]
 - alert: FunctionsBudgetBurn
   severity: warning
   case: more than one of a hundred fails
@@ -592,4 +592,4 @@
     knative_lambda_failed_calls{$service,function="lambda-a-1..3"}: 5x10
   at: 20m
   labels: {namespace: knative-lambda-dev, slo: functions}
-  fires: ["Calls of functions succeed: 1.1% do not; the objective allows 1 %."]
+  fires: ["The objective \"Function invocations succeed\" is at risk: the error rate is 1.1%, and the error budget is 1 %."]

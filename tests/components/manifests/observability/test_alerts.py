@@ -125,3 +125,13 @@ def test_keys_of_a_stack_reach_its_alerts(keys, name, pattern):
     rule = next(rule for rule in alerts["rules"] if rule["alert"] == name)
     assert re.search(pattern, rule["expr"])
     assert rule["annotations"]["runbook_url"] == f"https://wiki.test/runbook#{name.lower()}"
+
+
+def test_suggested_commands_search_for_messages_that_are_logged():
+    folders = (Path(__file__).parents[4] / name for name in ("automation", "service", "state_storage"))
+    source = "".join(path.read_text() for folder in folders for path in folder.rglob("*.py"))
+    summaries = "\n".join(rule["annotations"]["summary"] for rule in WATCHED)
+    searched = re.findall(r"\| grep '([\w ]+)'", summaries)
+
+    assert searched
+    assert [text for text in searched if text not in source] == []
