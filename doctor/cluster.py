@@ -99,8 +99,7 @@ def storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
             yield Finding(
                 "storage class",
                 State.MISSING,
-                (f"StorageClass {named} not found" if named else "the `continue` token of the previous page")
-                + others,
+                (f"StorageClass {named} not found" if named else "no default StorageClass") + others,
                 "python -m engine config set rabbitmqStorageClass NAME",
             )
 

@@ -60,8 +60,7 @@ class Service:
             raise CommandError(
                 "no control plane is configured",
                 Exit.MISUSED,
-                "start the local platform with `kn-lambda run`, or add a context with `kn-lambda context "
-                "set`",
+                "start the local platform with `kn-lambda run`, or add a context with `context set`",
             )
         if not settings.server:
             from kn_lambda.port_forwarding import Tunnel
@@ -269,7 +268,7 @@ class Service:
             known = [name_of(one) for one in page["functions"]]
         except (OSError, http.client.HTTPException, TypeError, CommandError):
             return ""
-        near = get_close_matches(name, known, 1, cutoff=0.8)
+        near = get_close_matches(name, [other for other in known if other != name], 1, cutoff=0.8)
         return f" (did you mean {near[0]}?)" if near else ""
 
     def _may_pass(self, error: Exception) -> bool:

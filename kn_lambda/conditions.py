@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kn_lambda.client import Service
+from kn_lambda.command_list import ALIASES, FORMER_COMMANDS
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, shown
 
@@ -29,8 +30,14 @@ def of_environment(service: Service) -> list[Json]:
 
 def commands(conditions: Iterable[Json]) -> list[str]:
     """Return the commands that may come next, the likely one first."""
-    found = (remedy["command"] for one in conditions for remedy in one["remedies"])
+    found = (use_documented_name(remedy["command"]) for one in conditions for remedy in one["remedies"])
     return [_UNKNOWN_FOLDER.sub(lambda said: folder_of(said[1]), one) for one in dict.fromkeys(found) if one]
+
+
+def use_documented_name(command: str | None) -> str:
+    """Return a command from the control plane's advice with a former command name replaced."""
+    name, space, arguments = (command or "").partition(" ")
+    return (ALIASES[name] if name in FORMER_COMMANDS else name) + space + arguments
 
 
 def advise(found: Iterable[str], output: Output) -> None:

@@ -39,7 +39,7 @@ def refuse(folder: Path, code: Code, handler: str) -> None:
     functions = _functions(code, 1 if found else _DEPTH)
     if len(functions) > bool(found) and not _is_function(code, entry, functions.values()):
         raise CommandError(
-            f"{folder} contains several functions: {', '.join(functions)}; specify one of them, use "
+            f"{folder} contains function folders: {', '.join(functions)}; specify one of them, use "
             "--changed to deploy all that have changed, or use --handler if they form a single function",
             Exit.MISUSED,
             f"deploy {shlex.quote(str(folder / next(iter(functions))))}",

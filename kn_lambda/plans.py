@@ -12,6 +12,8 @@ from kn_lambda.local_platforms import LOCAL, REVIEWER
 from kn_lambda.output import Output, shown
 
 COMMAND: Final = "io.knative.lambda.command."
+_LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
+"""Labels of the plan lines whose `about` value in JSON output is different."""
 _MIN_WIDTH: Final = 40
 """Characters of a line's text, however narrow the terminal is."""
 
@@ -72,11 +74,12 @@ def _lines(plan: Mapping[str, Any], output: Output) -> Iterator[str]:
         return
     if not found:
         yield f"nothing would change: {shown((plan.get('reply') or plan)['message'])}"
-    margin = max((len(line["about"]) for line in found), default=0) + 2
+    labels = [_LABELS.get(line["about"], line["about"]) for line in found]
+    margin = max(map(len, labels), default=0) + 2
     width = max(shutil.get_terminal_size().columns - margin, _MIN_WIDTH)
     about = ""
-    for line in found:
-        title, about = line["about"] if line["about"] != about else "", line["about"]
+    for label, line in zip(labels, found, strict=True):
+        title, about = label if label != about else "", label
         text = shown(line["text"])
         # Lines in files and pipes stay whole, so that they can be searched.
         parts = textwrap.wrap(text, width, break_on_hyphens=False) if output.out.isatty() else [text]

@@ -8,6 +8,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any, Final
 
 from kn_lambda.client import Service, function_path
@@ -45,11 +46,21 @@ def plans(service: Service, say: Callable[[str], None] = lambda text: None) -> l
     """
     found: list[Plan] = []
     with ThreadPoolExecutor(_TOGETHER) as pool:
-        for one in pool.map(service.get, (_path(name_of(one)) for one in all_functions(service))):
+        names = map(name_of, all_functions(service))
+        for one in filter(None, pool.map(partial(_read_plan, service), names)):
             found.append(one)
             if not len(found) % _PAGE:
                 say(f"checked {len(found)} functions …")
     return sorted(found, key=place_of)
+
+
+def _read_plan(service: Service, name: str) -> Plan | None:
+    """Return a function's restore plan; None if it has nothing to restore, as before its first approval."""
+    response = service.ask("GET", _path(name), accept=(404,))
+    if response.status != 404:
+        return response.json()
+    # If the route itself is unknown, a plain request raises the error that names both versions.
+    return service.get(_path(name)) if response.is_not_understood else None
 
 
 def undelivered(service: Service) -> str:

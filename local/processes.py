@@ -34,6 +34,8 @@ from local.settings import dead_letter_environment, service_environment
 ROOT = Path(__file__).resolve().parent.parent
 PLATFORM = "platform"
 SERVICE = "service"
+LABELS = {PLATFORM: "local platform", SERVICE: "control plane"}
+"""Process names as messages show them."""
 DEAD_LETTER_API = "dead-letter-api"
 """Names of the child processes and of their logs."""
 
@@ -252,14 +254,15 @@ class Session:
             )
 
     async def _wait_for(self, name: str, ready: Callable[[], Awaitable[bool]]) -> None:
+        label = LABELS.get(name, name)
         try:
             async with asyncio.timeout(_START_SECONDS):
                 while not await ready():
                     if self._children[name].returncode is not None:
-                        raise StartFailed(f"the {name} exited during startup:\n{self.log_tail(name)}")
+                        raise StartFailed(f"the {label} exited during startup:\n{self.log_tail(name)}")
                     await asyncio.sleep(0.025)
         except TimeoutError:
-            text = f"the {name} was not ready within {_START_SECONDS} s:\n{self.log_tail(name)}"
+            text = f"the {label} was not ready within {_START_SECONDS} s:\n{self.log_tail(name)}"
             raise StartFailed(text) from None
 
     def log(self, name: str) -> Path:

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from local.processes import PLATFORM, Session, StartFailed
+from local.processes import LABELS, PLATFORM, Session, StartFailed
 
 LONGEST_WAIT_SECONDS: Final = 60.0
 STEADY_SECONDS: Final = 60.0
@@ -44,17 +44,18 @@ async def keep(session: Session, name: str, report: Callable[[str], None], backo
 
     Raises PlatformEnded for the emulator, which cannot be restarted alone.
     """
+    label = LABELS.get(name, name)
     while True:
         status = await session.ended(name)
-        what = f"the {name} exited ({_shown(status)}); the last lines of {session.log(name)}:\n"
+        what = f"the {label} exited ({_shown(status)}); the last lines of {session.log(name)}:\n"
         report(what + session.log_tail(name, LOG_LINES))
         if name == PLATFORM:
             raise PlatformEnded
-        report(f"restarting the {name} in {backoff.seconds:g} s")
+        report(f"restarting the {label} in {backoff.seconds:g} s")
         await backoff.wait()
         try:
             await session.start_again(name)
-            report(f"the {name} is running again")
+            report(f"the {label} is running again")
         except StartFailed as error:
             report(str(error))
 

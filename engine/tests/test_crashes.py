@@ -235,7 +235,9 @@ def test_an_interrupted_call_that_cannot_be_asked_about_stops_the_update(tmp_pat
     path.write_text(states.json.dumps(document))
     world.fail("read", "base", "no route")
 
-    with pytest.raises(EngineError, match="cannot read it after an interrupted operation: no route"):
+    with pytest.raises(
+        EngineError, match="cannot read the resource after an interrupted operation: no route"
+    ):
         engine.up(STACK, program(extra=False))
 
     assert world.names("delete") == []

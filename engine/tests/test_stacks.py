@@ -257,12 +257,14 @@ def test_deployments_that_break_an_invariant_are_imported_by_force_only(
     before = states.checkpoint_file(root, stack).read_bytes()
     broken = imported(engine, stack, lambda deployment: deployment["resources"].pop(2))
 
-    with pytest.raises(CheckpointRefused, match=r"breaks an invariant: .* Importing this could be dangerous"):
+    with pytest.raises(
+        CheckpointRefused, match=r"failed the integrity check: .* Importing this could be dangerous"
+    ):
         engine.import_deployment(stack, broken)
     assert states.checkpoint_file(root, stack).read_bytes() == before
 
     [warning] = engine.import_deployment(stack, broken, force=True)
-    assert "breaks an invariant" in warning
+    assert "failed the integrity check" in warning
     assert len(states.resources(root, stack)) == 5
 
 

@@ -31,7 +31,7 @@ def list_functions(given: Namespace, output: Output) -> None:
         wanted = (one for one in every if given.phase or one["phase"] != "deleted")
         found = list(islice(wanted, limit))
         if next(wanted, None):
-            output.say(f"showing the first {limit} functions; use --limit N to list more")
+            output.say(f"the list is truncated at {limit}; use --limit N to list more")
         around = conditions.of_environment(service) if output.format == TABLE else []
     if output.format == TABLE:  # those that need a person first
         found.sort(
@@ -102,7 +102,8 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
     from automation.events.configuration import kind_of, settings_of, taken
 
     newest, ended = next(iter(found["revisions"]), None), found.get("ended")
-    made = newest and " ".join(filter(None, texts.deed(found["revisions"], 0)))
+    author, action = texts.deed(found["revisions"], 0) if newest else ("", "")
+    made = f"user {author} {action}" if author else action
     return pairs(
         {
             "function": name,
@@ -113,7 +114,7 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
             "url": found.get("url"),
             "public url": found.get("public_url"),
             "revision": newest and f"{found['revision']}, which {texts.share(found['rollout'])}",
-            "deployed": newest and f"{made}, {output.when(newest['deployed_at'])}",
+            "deployed": newest and f"{output.when(newest['deployed_at'])} ({made})",
             "change": newest and ", ".join(filter(None, [texts.change(newest), texts.commit(newest)])),
             "events": "; ".join(map(taken, found["configuration"].get("on", ()))),
             "settings": "\n".join(f"{label}: {text}" for label, text in settings_of(found["configuration"])),

@@ -27,7 +27,7 @@ def logs(given: Namespace, output: Output) -> None:
             if kind == "message":
                 line = json.loads(data)
                 if _has(line, given.grep):
-                    _print_line(line, line["pod"][-5:], output)
+                    _print_line(line, f"[pod {line['pod'][-5:]}]", output)
                     printed = True
             elif kind == "unread" or (kind == "state" and given.follow and not json.loads(data)["pods"]):
                 output.say(shown(json.loads(data)["message"]))

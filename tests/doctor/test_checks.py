@@ -110,27 +110,47 @@ BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
     (version, cluster(minor="29"), [], "missing: v1.29.2…"),
     (version, cluster(minor="30"), [], "ok: v1.30.2…"),
     (version, cluster(minor="34+"), [], "ok: v1.34+.2…"),
-    (rights, USER, [made("own/q", QUEUE)], "missing: the account may not delete Queue in own → …"),
-    (rights, ADMINISTRATOR, [made("own/q", QUEUE)], "ok: the account may do everything"),
-    (storage_class, cluster(storageclasses=DEFAULT), volumes(""), "ok: fast, the default"),
+    (rights, USER, [made("own/q", QUEUE)], "missing: the account cannot delete Queue in own → …"),
+    (rights, ADMINISTRATOR, [made("own/q", QUEUE)], "ok: the account has all permissions"),
+    (storage_class, cluster(storageclasses=DEFAULT), volumes(""), "ok: fast (default)"),
     (storage_class, cluster(storageclasses=FAST), volumes("fast"), "ok: fast"),
-    (storage_class, cluster(storageclasses=FAST), volumes(""), "missing: none is the default; …: fast → …"),
-    (storage_class, cluster(storageclasses=FAST), volumes("gp3"), "missing: there is no gp3; …: fast → …"),
-    (storage_class, cluster(), volumes(""), "missing: none is the default; there is none at all → …"),
-    (objects, cluster(RABBITMQ), BOTH, "ok: …not there yet…"),
-    (objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects are there, and work"),
+    (
+        storage_class,
+        cluster(storageclasses=FAST),
+        volumes(""),
+        "missing: no default StorageClass; …: fast → …",
+    ),
+    (
+        storage_class,
+        cluster(storageclasses=FAST),
+        volumes("gp3"),
+        "missing: StorageClass gp3 not found; …: fast → …",
+    ),
+    (
+        storage_class,
+        cluster(),
+        volumes(""),
+        "missing: no default StorageClass; the cluster has no StorageClasses → …",
+    ),
+    (objects, cluster(RABBITMQ), BOTH, "ok: …not deployed yet…"),
+    (objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects exist and are ready"),
     (objects, installed(), BOTH, f"missing: RabbitmqCluster events is missing → {REFRESH}…"),
     (objects, installed(GOING), BOTH, f"missing: …deleted → {REFRESH}…"),
     (objects, installed(rabbitmq("False")), BOTH, "missing: …endpoints → kubectl -n rabbitmq describe …"),
-    (policies, cluster(), [SERVICE], "note: not known yet…"),
+    (policies, cluster(), [SERVICE], "note: enforcement is not known yet…"),
     (policies, cluster(seen="enforced"), [SERVICE], "ok: enforced…"),
     (policies, cluster(seen="ignored"), [SERVICE], "note: not enforced…"),
     (encryption, api_server("--encryption-provider-config=/e"), [], "ok: the API server has --encryption-…"),
     (encryption, api_server("--secure-port=6443"), [], "note: not encrypted: the API server has no …"),
-    (encryption, cluster(build="-gke.100"), [], "note: …from here → gcloud container clusters describe…"),
-    (encryption, cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), [], "note: …here → az aks show…"),
-    (encryption, cluster(build="+k3s1"), [], "note: …from here → k3s secrets-encrypt status…"),
-    (encryption, cluster(), [], "note: …among the API server's arguments…"),
+    (encryption, cluster(build="-gke.100"), [], "note: …are encrypted → gcloud container clusters describe…"),
+    (
+        encryption,
+        cluster(url="https://a.hcp.westeurope.azmk8s.io:443"),
+        [],
+        "note: …are encrypted → az aks show…",
+    ),
+    (encryption, cluster(build="+k3s1"), [], "note: …are encrypted → k3s secrets-encrypt status…"),
+    (encryption, cluster(), [], "note: …in the API server's arguments…"),
 )
 def test_a_check_says_what_it_finds_and_the_remedy(check, there, manifests, finding):
     assert told(check(there, manifests)) == Like(finding)
@@ -138,10 +158,22 @@ def test_a_check_says_what_it_finds_and_the_remedy(check, there, manifests, find
 
 @cases(
     (cluster(nodes=[node()]), 2, "500m", "ok", "2 pods request 1.0 cores and 1.0 GiB; free: 2.0 cores"),
-    (cluster(nodes=[node()]), 3, "500m", "missing", "a build, which requests"),
-    (cluster(nodes=[node()]), 5, "500m", "missing", "; 1 pods fit on no node"),
-    (cluster(nodes=[node("a", "1"), node("b", "1")]), 2, "900m", "missing", "a build, which requests"),
-    (cluster(nodes=[node("a", "1"), node("b", "1")]), 1, "1500m", "missing", "; 1 pods fit on no node"),
+    (cluster(nodes=[node()]), 3, "500m", "missing", "there is no capacity left for a build, which requests"),
+    (cluster(nodes=[node()]), 5, "500m", "missing", "; 1 pods do not fit on any node"),
+    (
+        cluster(nodes=[node("a", "1"), node("b", "1")]),
+        2,
+        "900m",
+        "missing",
+        "there is no capacity left for a build, which requests",
+    ),
+    (
+        cluster(nodes=[node("a", "1"), node("b", "1")]),
+        1,
+        "1500m",
+        "missing",
+        "; 1 pods do not fit on any node",
+    ),
     (cluster(("karpenter.sh/v1", "NodePool")), 5, "500m", "ok", "adds nodes on demand"),
     (cluster(nodes=[node(unschedulable=True)], pods=[pod("x")]), 1, "1", "missing", "(nodes: 0)"),
     (cluster(nodes=[node()], pods=[pod("x"), ENDED]), 1, "0", "ok", "1.5 cores and 7.0"),
@@ -191,18 +223,22 @@ def kourier(**status):
 
 OWN = stack()
 ISSUER = "/apis/cert-manager.io/v1/clusterissuers/letsencrypt"
-THERE = "ok: the gateway is at 192.0.2.1, where *.fn.example.com has to lead"
+THERE = "ok: the gateway is at 192.0.2.1; *.fn.example.com must resolve to this address"
 PUBLIC = configs() | kourier(loadBalancer={"ingress": [{"ip": "192.0.2.1"}]})
 PUBLIC |= {ISSUER: ready("True"), "domainmappings": [ready("True")]}
 
 
 @cases(
     ({}, OWN, [THERE]),
-    (configs({}), OWN, [f"missing: Knative's config-network lacks {', '.join(FOR_DOMAINS)}", THERE]),
-    (configs(issuer=""), OWN, ["missing: Knative has no issuer that browsers trust", THERE]),
-    ({ISSUER: None}, OWN, ["missing: there is no ClusterIssuer letsencrypt", THERE]),
+    (
+        configs({}),
+        OWN,
+        [f"missing: Knative's config-network does not enable {', '.join(FOR_DOMAINS)}", THERE],
+    ),
+    (configs(issuer=""), OWN, ["missing: Knative has no certificate issuer that browsers trust", THERE]),
+    ({ISSUER: None}, OWN, ["missing: ClusterIssuer letsencrypt not found", THERE]),
     ({ISSUER: ready("False")}, OWN, ["missing: ClusterIssuer letsencrypt is not ready: no account", THERE]),
-    (kourier(), OWN, ["note: Knative's gateway has no address outside of the cluster"]),
+    (kourier(), OWN, ["note: Knative's gateway has no external address"]),
     ({"configmaps": None}, [*OWN, serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], [THERE]),
     ({"configmaps": None}, stack(domain=""), []),
 )
@@ -221,11 +257,11 @@ def topology(tag, **more):
     ([QUEUE], topology(":2.0.0"), "ok: 2.0.0 "),
     ([QUEUE], topology(":latest"), "ok: latest "),
     ([QUEUE], topology("@sha256:0a", labels={"app.kubernetes.io/version": "1.23.0"}), "ok: 1.23.0 "),
-    ([QUEUE], topology(":1.19.3"), "note: 1.19.3 (rabbitmq.com/v1beta1): it leaves a RabbitMQ that was"),
-    ([QUEUE], topology(":2", ready=0), "missing: 2 (rabbitmq.com/v1beta1), and none of its pods is"),
-    ([QUEUE], [], "missing: its definitions are there, but no Deployment of it → kubectl apply"),
+    ([QUEUE], topology(":1.19.3"), "note: 1.19.3 (rabbitmq.com/v1beta1): this version does not restore"),
+    ([QUEUE], topology(":2", ready=0), "missing: 2 (rabbitmq.com/v1beta1), but none of its pods is"),
+    ([QUEUE], [], "missing: its CRDs are installed, but its Deployment is missing → kubectl apply"),
     ([], topology(":1.20"), "missing: 1.20 does not serve rabbitmq.com/v1beta1 Queue → kubectl apply"),
-    ([], [], "missing: not there → kubectl apply"),
+    ([], [], "missing: not installed → kubectl apply"),
 )
 def test_an_operator_has_to_run_and_serve_its_kinds(kinds, deployments, finding):
     *before, last = operators.look(cluster(*kinds, deployments=deployments), frozenset([QUEUE]))
@@ -245,15 +281,15 @@ def test_knative_is_left_to_the_stack_that_installs_it_or_taken_as_it_is():
     there = cluster(FUNCTION, deployments=[running("knative-serving/controller", "controller:1.14.0")])
     taken = look(there, serving, FUNCTION)
 
-    assert alone["Knative's operator"].startswith("missing: not there → ")
-    assert alone["Knative Eventing"] == "ok: not there yet: this stack's KnativeEventing has it installed"
+    assert alone["Knative's operator"].startswith("missing: not installed → ")
+    assert alone["Knative Eventing"] == "ok: not installed yet; this stack's KnativeEventing installs it"
     assert list(beside) == ["Knative's operator", "Knative Eventing", "eventing-rabbitmq"]
     assert beside["Knative Eventing"].startswith("note: ")
     assert beside["Knative Eventing"].endswith(operators.KNATIVE_FIRST)
-    assert taken["Knative's operator"].startswith("missing: not there; with knativeManaged: false")
+    assert taken["Knative's operator"].startswith("missing: not installed; set knativeManaged: false")
     assert taken["Knative Serving"] == "ok: 1.14.0 (serving.knative.dev/v1)"
     too_new = look(cluster(minor="33+"), BROKER)["Knative Eventing"]
-    assert too_new.endswith("→ an older release than knative-v1.22.2, which needs Kubernetes 1.34")
+    assert too_new.endswith("→ install a release older than knative-v1.22.2, which requires Kubernetes 1.34")
 
 
 @pytest.mark.parametrize(("place", "operator"), list(enumerate(operators.OPERATORS)))
@@ -270,9 +306,9 @@ def test_operators_come_after_what_they_need_and_in_the_release_of_the_docs(plac
 
 
 @cases(
-    (200, ["arn:k"], "arn:k"),
-    (200, [], "a key of AWS's own"),
-    (403, [], "which key cannot be asked from here"),
+    (200, ["arn:k"], "with arn:k"),
+    (200, [], "with an AWS owned key"),
+    (403, [], "but the key cannot be determined from here"),
 )
 def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatch):
     own = {"endpoint": EKS.lower(), "encryptionConfig": [{"provider": {"keyArn": key}} for key in keys]}
@@ -284,7 +320,7 @@ def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatc
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "b")
         found = told(encryption(cluster(url=EKS), []))
 
-    assert found.startswith(f"ok: encrypted by EKS, with {finding}")
+    assert found.startswith(f"ok: encrypted by EKS, {finding}")
     assert "/eu-west-1/eks/" in eks.requests[0].headers["Authorization"]
 
 

@@ -110,14 +110,19 @@ def test_storage_has_to_let_exactly_one_writer_win(tmp_path, monkeypatch):
     with serving(ObjectStore(tmp_path)) as store, TinyServer() as careless:
         no_body = SimpleNamespace(get=lambda timeout: None)
         careless.handler = lambda request: Answer(headers={"ETag": '"1"'}, stream=no_body)
-        assert storage(store.url) == f"ok: {store.url} lets exactly one of several writers win"
+        assert (
+            storage(store.url)
+            == f"ok: {store.url} enforces conditional writes: exactly one concurrent writer succeeds"
+        )
         assert storage(careless.url) == (
-            f"missing: {careless.url} lets several writers create the same object, or none"
-            f"note: {careless.url} lets several writers replace the same object, or none"
+            f"missing: {careless.url} does not enforce conditional creates: "
+            "several concurrent writers succeed, or none"
+            f"note: {careless.url} does not enforce conditional updates: "
+            "several concurrent writers succeed, or none"
         )
 
     assert not list((tmp_path / "contexts").iterdir())
-    assert storage(store.url).startswith("note: cannot be tried from here: Could not connect")
+    assert storage(store.url).startswith("note: cannot test the storage from here: Could not connect")
     assert storage("") == "", "AWS is not tried"
 
 

@@ -70,12 +70,12 @@ def check(site, tmp_path, monkeypatch):
 
 async def test_the_environments_doctor_names_the_function_and_the_command(check):
     assert check("old", "current") == f"missing: tp1/old has an outdated runtime wrapper → {REBUILD}"
-    assert check("current") == "ok: none has an outdated runtime wrapper"
+    assert check("current") == "ok: no outdated runtime wrappers"
     assert check() == ""
 
 
 async def test_a_bucket_that_cannot_be_read_is_a_note(check):
-    assert check("old", secret_key="wrong") == Like("note: …cannot be checked… → kn-lambda doctor")
+    assert check("old", secret_key="wrong") == Like("note: …cannot check… → kn-lambda doctor")
 
 
 async def test_ls_get_and_doctor_name_the_function_and_the_command(site, tmp_path, monkeypatch, capsys):

@@ -37,9 +37,13 @@ def check(manifests=None, **objects):
 
 @cases(
     ("issued", 60, ""),
-    ("downgraded", 3, f"note: {HOST} waits for its certificate: {SELF_CHECK} → kubectl …certificates…{HOST}"),
-    ("downgraded", 11, f"missing: {HOST} waits for its certificate: {SELF_CHECK} → …"),
-    ("redirected", 3, f"note: {HOST} waits for its certificate: {SELF_CHECK} → …"),
+    (
+        "downgraded",
+        3,
+        f"note: {HOST} is waiting for its certificate: {SELF_CHECK} → kubectl …certificates…{HOST}",
+    ),
+    ("downgraded", 11, f"missing: {HOST} is waiting for its certificate: {SELF_CHECK} → …"),
+    ("redirected", 3, f"note: {HOST} is waiting for its certificate: {SELF_CHECK} → …"),
     ("claimed", 3, f"note: {HOST} is not ready: The domain name is already in use → …domainmapping {HOST}"),
 )
 def test_an_address_that_is_not_ready_is_reported_with_its_reason(state, minutes, expected):
@@ -88,7 +92,7 @@ def test_cert_manager_is_listed_before_the_restart_that_needs_it():
     without_cert_manager = cluster(FUNCTION, deployments=knative, **configs({}))
     checks = (check for name, check in _CHECKS.items() if name in ("operators", "public addresses"))
     report = told(one for check in checks for one in check(without_cert_manager, stack()))
-    assert report == Like("missing: not there → …cert-manager.yaml…external-domain-tls…rollout restart…")
+    assert report == Like("missing: not installed → …cert-manager.yaml…external-domain-tls…rollout restart…")
 
 
 @cases(
@@ -108,7 +112,7 @@ def pod(place="knative-serving/new", labels=CONTROLLER, *, is_ready=False, resta
 
 
 CRASHES = (
-    "missing: …, but its pod new crashes with exit code 1 → kubectl -n knative-serving logs new -c main…"
+    "missing: …, but its pod new is crashing with exit code 1 → kubectl -n knative-serving logs new -c main…"
 )
 
 

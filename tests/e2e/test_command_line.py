@@ -25,24 +25,32 @@ async def test_a_newcomer_makes_changes_and_takes_away_a_function(kn, tmp_path):
     code = tmp_path / "first" / "parser.py"
     code.write_text(code.read_text().replace("Hello", "Howdy"))
     assert (await kn("plan first --expect-no-changes", Exit.CHANGES)).out.splitlines() == [
-        "traffic  revision 2 takes all traffic from revision 1",
+        "traffic  revision 2 receives all traffic from revision 1",
         "code     1 file, +1 \N{MINUS SIGN}1: parser.py",
-        "cost     at most $33.67 a month, as now",
+        "cost     at most $33.67 per month, unchanged",
     ]
     told = (await kn("deploy first --env MODE=fast --canary 50 --reason 'ticket 42'")).err
-    assert "revision 2 of demo/first is ready: it has 50 % of the traffic and waits to be promoted" in told
-    assert "has all of the traffic" in (await kn("promote first")).out
+    assert (
+        "revision 2 of demo/first is ready: it receives 50% of traffic and is waiting to be promoted" in told
+    )
+    assert "receives all traffic" in (await kn("promote first")).out
     await kn.sees("Howdy", GREET)
     await kn("plan first --expect-no-changes")
 
     assert (await kn("diff first")).out == saying("Howdy…MODE")
     plan = (await kn("rollback first --plan")).out
-    assert re.search(r"^back to +what revision 1 was, deployed \S+ \S+ UTC by local$", plan, re.MULTILINE)
+    assert re.search(r"^rollback +revision 1, deployed \S+ \S+ UTC by local$", plan, re.MULTILINE)
     assert "1 file, +1 \N{MINUS SIGN}1: parser.py" in plan
     await kn("rollback first")
     assert "Hello" in (await kn(GREET)).out
-    assert "there is nothing to go back to" in (await kn("rollback first", Exit.MISUSED)).err
+    assert "no earlier healthy revision" in (await kn("rollback first", Exit.MISUSED)).err
     assert re.search(r"^2 .* ticket 42 +was replaced$", (await kn("history first")).out, re.MULTILINE)
+
+    assert "would be retried" in (await kn("build retry first --dry-run")).out
+    await kn("build cancel first --dry-run", Exit.FAILED)
+    assert "would invoke demo/first" in (await kn(f"{GREET} --dry-run")).out
+    await kn("send io.knative.lambda.command.service.delete '{}' --subject first --dry-run")
+    assert "Hello" in (await kn(GREET)).out, "the dry run did not delete the function"
 
     await kn("delete first", Exit.MISUSED)  # nobody is there to say yes
     await kn("delete first --yes")
@@ -52,7 +60,7 @@ async def test_a_newcomer_makes_changes_and_takes_away_a_function(kn, tmp_path):
 async def test_a_function_that_misses_a_file_ends_its_deployment_with_the_way_out(kn):
     code = "import local_settings\n\ndef handler(event): return 1\n"
     written("broken", {"parser.py": code, ".gitignore": "local_settings.py\n"}, "local_settings.py")
-    told = saying("a line !local_settings.py in .funcignore sends it")
+    told = saying("add the line !local_settings.py to .funcignore to include it")
     assert (await kn("deploy broken", Exit.FAILED))[1:] == ("", told)
 
 
@@ -72,17 +80,25 @@ async def test_a_function_gets_the_packages_beside_its_folder_secret_values_and_
     written(".", ".git/HEAD", {"photo": b"\xff\x01\x00"})
 
     await kn("secret set orders API_KEY", keys=b"hunter2\n")
-    assert "with ../../libs/shop" in (await kn("deploy apps/orders --secret API_KEY")).err
+    assert "including ../../libs/shop" in (await kn("deploy apps/orders --secret API_KEY")).err
 
     assert json.loads((await kn("invoke orders @photo")).out) == ["hunter2", "bytes", 256]
-    assert "runs this content already" in (await kn("deploy apps/orders")).err
+    assert "is already up to date" in (await kn("deploy apps/orders")).err
     told = (await kn("get orders -o json")).out + (await kn("history orders -o json")).out
     assert "hunter2" not in told + (session.data / "service.log").read_text()
 
 
 @cases(
-    *("ls", "get NAME", "history NAME", "why NAME", "build ls NAME", "diff NAME --drift", "console NAME"),
-    *("approve", "runs ls", "dead ls", "doctor", "context ls", """invoke NAME '{"do": "greet"}'"""),
+    *(
+        "ls",
+        "describe NAME",
+        "history NAME",
+        "why NAME",
+        "build ls NAME",
+        "diff NAME --drift",
+        "console NAME",
+    ),
+    *("approve", "runs ls", "dlq ls", "doctor", "context ls", """invoke NAME '{"do": "greet"}'"""),
     *("send io.knative.lambda.command.build.cancel --subject NAME", "events NAME", "logs NAME"),
 )
 async def test_a_result_is_json_for_programs(line, kn, function):
@@ -114,14 +130,18 @@ async def test_a_function_runs_as_a_job_and_what_failed_is_found_mended_and_trie
     assert (found["state"], found["result"], found["kind"]) == ("succeeded", 11, "job")
     assert "half of it" in (await kn(f"runs logs {run}")).out
     await kn.sees("running…progress: ", f"runs show {long}")
-    assert "delete demo/report (1 run left to end): " in (await kn("delete report", Exit.MISUSED)).err
+    assert (
+        "delete demo/report (1 run will be left to finish): " in (await kn("delete report", Exit.MISUSED)).err
+    )
+    assert "would be cancelled" in (await kn(f"runs cancel {long} --dry-run")).out
+    await kn(f"runs cancel {run} --dry-run", Exit.FAILED)
     await kn(f"runs cancel {long}")
     await kn.sees(": cancelled", f"runs show {long}")
 
     for month in (15, 14, 13):
         told = (await kn(f"""invoke report '{{"month": {month}}}'""", Exit.FAILED)).err
     failed = re.search(r"ValueError: there is no month 13\n.*runs show (\w+)", told)[1]
-    await kn.sees("3 failed calls", "runs retry --all report --plan")
+    await kn.sees("3 failed invocations", "runs retry --all report --dry-run")
     told = (await kn.sees("parser.py, line 6", f"runs show {failed}")).out
     assert told.startswith("ValueError: there is no month 13")
     assert "there is no month 13" in (await kn("events report")).out

@@ -31,13 +31,13 @@ WAYS = {
 
 @cases(
     *((answer(status, error="no"), Exit.UNREACHED, "error: no") for status in (401, 403, 429, 503)),
-    (answer(412, **REFUSAL), Exit.WAITS, "error: no\n  because\n  (correlation id c-1)\n"),
+    (answer(412, **REFUSAL), Exit.WAITS, "error: no\n  because\n  (correlation ID c-1)\n"),
     (answer(404, **REFUSAL), Exit.UNKNOWN, "error: no\n  because\n  see: kn-lambda ls\n"),
     (answer(422, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
     ((302, {"location": "https://sign.in/"}, b""), Exit.UNREACHED, "redirects to https://sign.in/"),
-    ((200, HTML, b"<form>"), Exit.UNREACHED, "answers with a page for browsers"),
-    ((401, {}, b""), Exit.UNREACHED, "does not know this token"),
-    ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too long"),
+    ((200, HTML, b"<form>"), Exit.UNREACHED, "returned an HTML page"),
+    ((401, {}, b""), Exit.UNREACHED, "does not recognize this token"),
+    ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too large"),
     (answer(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
 )
 def test_refusals_and_strange_answers_are_explained_after_one_request(found, status, said, cli, server):
@@ -61,11 +61,14 @@ ASKING = (
 def test_the_answer_of_another_server_is_shown_with_the_remedy(kind, body, came, cli, server):
     server.handler = lambda request: (200, {"content-type": kind}, body.encode())
     written(".", handlers("parser.py"))
-    said = saying(f"{server.url}/… answers 200 without …\n…own address by --server")
+    said = saying(f"{server.url}/… returned 200 without …\n…address with --server")
     for line in ASKING.split(", "):
         assert cli(line) == (Exit.UNREACHED, "", said), line
     assert f": {came}\n" in cli("ls").err
-    assert cli("doctor")[:2] == (Exit.UNREACHED, saying("fail  service…not an automation service"))
+    assert cli("doctor")[:2] == (
+        Exit.UNREACHED,
+        saying("fail  control plane…not a Knative Lambda control plane"),
+    )
 
 
 def no_path():
@@ -86,7 +89,7 @@ def no_path():
 def test_what_another_release_does_not_understand_has_both_versions(code, why, version, told, cli, server):
     status, _, err = cli("ls", answer(code, error=why), answer(version=version))
     assert status == {400: Exit.MISUSED, 404: Exit.UNKNOWN, 405: Exit.FAILED}[code]
-    assert (f"the service has version {version}, kn-lambda {VERSION}" in err) is told
+    assert (f"the control plane is version {version} and kn-lambda is version {VERSION}" in err) is told
     assert [one.target for one in server.seen[1:]] == ["/health"]
 
 
@@ -102,7 +105,7 @@ def test_a_service_may_be_behind_a_path(server):
 def test_an_unreached_service_is_named_at_once_but_for_a_reset(error, cli, nobody, clock, monkeypatch):
     if error:
         monkeypatch.setattr(socket, "create_connection", Mock(side_effect=error))
-    told = (Exit.UNREACHED, "", saying(f"{nobody} does not respond…see: kn-lambda doctor"))
+    told = (Exit.UNREACHED, "", saying(f"{nobody} is not responding…see: kn-lambda doctor"))
     assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == told
     assert (clock.now > 0) == isinstance(error, ConnectionResetError)
 
@@ -117,7 +120,7 @@ def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(here):
     with socket.create_server(("127.0.0.1", 0)) as proxy:
         (thread := threading.Thread(target=refuse)).start()
         service = Service(Settings(server=f"http://127.0.0.1:{proxy.getsockname()[1]}"))
-        with refused("too long"):
+        with refused("too large"):
             service.ask("PUT", "/code", here / "code")
         thread.join()
 
@@ -130,8 +133,8 @@ def test_a_stream_is_taken_up_where_it_broke_off(server, service):
 
 @pytest.mark.parametrize(("ends", "last"), WAYS.values(), ids=WAYS)
 @cases(
-    (None, "{} does not respond"),
-    ((502, HTML, b"<h1>Bad Gateway</h1>"), "{} does not respond"),
+    (None, "{} is not responding"),
+    ((502, HTML, b"<h1>Bad Gateway</h1>"), "{} is not responding"),
     (answer(409, AT_ONCE, error="it is locked"), "it is locked"),
     (answer(429, AT_ONCE, error="16 logs are being read"), "16 logs are being read"),
     (answer(503, AT_ONCE, error="busy"), "busy"),
@@ -140,7 +143,7 @@ def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server,
     monkeypatch.setattr(responses, "SILENCE_SECONDS", -1)
     server.answers = [first, first, last]
     assert ends(service)
-    assert service.said == [f"{why.format(server.url)}; trying again for 60 s"]
+    assert service.said == [f"{why.format(server.url)}; retrying for 60 s"]
     assert server.seen == [server.seen[0]] * 3
     assert server.seen[0].headers["Authorization"] == "Bearer secret"
 
@@ -162,11 +165,11 @@ def test_a_service_that_answered_before_may_be_away_for_a_minute(ends, last, awa
     with serving() as before:
         before.answers, said = [DONE], []
         (service := Service(Settings(server=before.url), said.append)).get("/whoami")
-    with contextlib.ExitStack() as later, refused("does not respond" if away > 60 else ""):
+    with contextlib.ExitStack() as later, refused("is not responding" if away > 60 else ""):
         clock.events[away] = lambda: later.enter_context(serving(before.server_port)).answers.append(last)
         assert ends(service)
     assert min(away, 55) < clock.now <= 60
-    assert said == [f"{before.url} does not respond; trying again for 60 s"]
+    assert said == [f"{before.url} is not responding; retrying for 60 s"]
 
 
 @pytest.fixture
@@ -232,8 +235,8 @@ def test_a_tunnel_waits_for_its_pod_lasts_longer_than_it_and_ends_with_the_comma
         assert all(service.get(path) for path in [*["/x"] * 40, "/end", "/x"])
     call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
     assert (here / "calls").read_text() == f"{call} :80\n" * 2 + f"{call} {port}:80\n"
-    assert said[0] == "the service is starting; trying again for 60 s"
-    assert said[1].endswith("is started again: a warning error: lost connection to pod")
+    assert said[0] == "the control plane is starting; retrying for 60 s"
+    assert said[1].endswith("is restarting: a warning error: lost connection to pod")
     assert service._tunnel._process.poll() is not None
 
 

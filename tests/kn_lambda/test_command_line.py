@@ -15,7 +15,8 @@ from tests.automation.tables import cases
 from tests.kn_lambda.world import ROOT, answer, handlers, parsed, refused, saying, written
 
 PAGE = (ROOT / "docs" / "kn-lambda.md").read_text()
-GROUPS = {name.split()[0] for name in COMMANDS}
+REFERENCE = (ROOT / "docs" / "reference" / "cli.md").read_text()
+GROUPS = {name.split()[0] for name in (*COMMANDS, *ALIASES)}
 IN_TABLES = [one for row in re.findall(r"(?m)^\| .+ \| (.+) \|$", PAGE) for one in row.split("`")[1::2]]
 DOCUMENTED = re.findall(r"(?m)^kn-lambda (.+?)(?: +#.*| < .*)?$", PAGE)
 DOCUMENTED += [line for line in IN_TABLES if line.split()[0] in GROUPS]
@@ -35,7 +36,7 @@ def test_every_command_has_help_the_common_flags_and_somebody_who_carries_it_out
 
 def test_texts_and_the_documentation_have_the_commands_and_exit_statuses_that_there_are():
     assert {*FLAGS, *EXAMPLES, *ALIASES.values()} <= {*COMMANDS}
-    assert GROUPS - {line.split()[0] for line in DOCUMENTED} <= {"login"}
+    assert {*re.findall(r"(?m)^#+ kn-lambda (.+)$", REFERENCE)} >= {*COMMANDS}
     listed = {int(number) for number in re.findall(r"(?m)^\| (\d) \|", PAGE)}
     assert listed == {status for status in Exit if status < Exit.INTERRUPTED}
 
@@ -55,44 +56,47 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
 
 
 @cases(
-    ("deploi", "there is no command deploi; did you mean deploy?"),
-    ("build lgs", "there is no command build lgs; did you mean logs?"),
+    ("deploi", 'unknown command "deploi"; did you mean deploy?'),
+    ("build lgs", 'unknown command "build lgs"; did you mean logs?'),
     ("deploy --plann", "did you mean --plan?"),
-    ("-o json ls", "-o comes after the command"),
+    ("-o json ls", "-o must come after the command"),
     ("get", "the following arguments are required: NAME"),
-    ("get 'demo/My Function'", "'My Function' is no function's name"),
-    ("get hello", "has no third party"),
-    *((f"logs a/f --since='{text}'", "is not a duration; give 90s") for text in ("m", "1.5h", "5 m", "-1s")),
-    ("deploy --timeout ''", "is not a duration"),
-    ("ls --server 127.0.0.1:1", "'127.0.0.1:1' is not an address"),
-    ("ls --server lambda.example.com", "'lambda.example.com' is not an address"),
-    ("ls --server http://host:port", "'http://host:port' is not an address"),
-    ("ls --server https://", "'https://' is not an address"),
+    ("get 'demo/My Function'", "invalid name 'My Function'"),
+    ("get hello", "no tenant specified"),
+    *(
+        (f"logs a/f --since='{text}'", "invalid duration …: use a value such as 90s")
+        for text in ("m", "1.5h", "5 m", "-1s")
+    ),
+    ("deploy --timeout ''", "invalid duration"),
+    ("ls --server 127.0.0.1:1", "invalid URL '127.0.0.1:1'"),
+    ("ls --server lambda.example.com", "invalid URL 'lambda.example.com'"),
+    ("ls --server http://host:port", "invalid URL 'http://host:port'"),
+    ("ls --server https://", "invalid URL 'https://'"),
     ("promote hello 30 --all", "not both"),
     ("rollback hello 3 --event e-1", "not both"),
     ("dead purge abc1 --cause timeout --yes", "not both"),
-    ("logs --correlation order-17 --follow", "--since and --grep only"),
-    ("logs --correlation order-17 --tail 3", "--since and --grep only"),
-    ("logs --correlation order-17 --revision 2", "--since and --grep only"),
-    ("runs retry", "either a run, or --all"),
-    ("runs retry --all prices --yes abc123", "either a run, or --all"),
+    ("logs --correlation order-17 --follow", "use --since or --grep"),
+    ("logs --correlation order-17 --tail 3", "use --since or --grep"),
+    ("logs --correlation order-17 --revision 2", "use --since or --grep"),
+    ("runs retry", "either a run ID, or --all"),
+    ("runs retry --all prices --yes abc123", "either a run ID, or --all"),
     ("runs callback abc123 yes", "kn-lambda runs callback abc123 true"),
     ("runs callback abc123 boss No", "kn-lambda runs callback abc123 boss false"),
-    ("secret set a/f KEY", "give --kube-context NAME"),
-    ("secret ls a/f", "give --kube-context NAME"),
-    ("secret rm a/f KEY", "give --kube-context NAME"),
-    ("secret set a/f ONE=hunter2", "give the key alone"),
-    *((f"secret set a/f {key}", "cannot be a variable") for key in ("A-B", "''")),
+    ("secret set a/f KEY", "pass --kube-context NAME"),
+    ("secret ls a/f", "pass --kube-context NAME"),
+    ("secret rm a/f KEY", "pass --kube-context NAME"),
+    ("secret set a/f ONE=hunter2", "pass only the key"),
+    *((f"secret set a/f {key}", "invalid environment variable name") for key in ("A-B", "''")),
     ("deploy --image f:1 --name a/f --secret =x", "--secret"),
     ("env up", "see: kn-lambda env new"),
-    ("login", "needs no token"),
-    ("context set dev --server https://dev --token-stdin", "no token was given"),
-    ("invoke a/f Ada", "is no JSON"),
-    ("invoke a/f @nofile", "nofile cannot be read"),
-    ("invoke a/f -", "the standard input is no JSON"),
-    *((f"invoke a/f @{name}", f"{name} is no JSON") for name in NO_JSON),
-    ("invoke a/f Ada --text --bytes", "leave one out"),
-    ("init f --template steps --language go", "the template steps is not there in go"),
+    ("login", "does not require a login"),
+    ("context set dev --server https://dev --token-stdin", "no token was provided"),
+    ("invoke a/f Ada", "is not valid JSON"),
+    ("invoke a/f @nofile", "cannot read nofile"),
+    ("invoke a/f -", "standard input is not valid JSON"),
+    *((f"invoke a/f @{name}", f"{name} is not valid JSON") for name in NO_JSON),
+    ("invoke a/f Ada --text --bytes", "either --text or --bytes"),
+    ("init f --template steps --language go", "template workflow is not available in go"),
 )
 def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server, monkeypatch):
     monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
@@ -141,7 +145,7 @@ def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
     *((folder, "") for folder in ("x" * 80, "заказы 2", "---")),
 )
 def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder, name, here):
-    with refused("" if name else "is no function's name; allowed are 1 to 63") as error:
+    with refused("" if name else "invalid name …; allowed: 1 to 63") as error:
         assert of_folder(here / folder) == name
     assert name or "--name NAME" in error.value.hint
 
@@ -169,8 +173,8 @@ def test_data_is_json_a_text_or_bytes(words, content, payload, is_bytes, cli, se
 
 
 @cases(
-    ("", [answer(version="0.1.0")], "service 0.1.0 at URL\n"),
-    ("", [answer(version="\x1b[31m")], "service \\x1b[31m at URL\n"),
+    ("", [answer(version="0.1.0")], "control plane 0.1.0 at URL\n"),
+    ("", [answer(version="\x1b[31m")], "control plane \\x1b[31m at URL\n"),
     ("", [(200, {}, b"<html>")], ""),
     ("", [None], ""),
     (None, [], ""),

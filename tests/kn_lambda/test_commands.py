@@ -56,7 +56,7 @@ PROVENANCE = answer(event={"id": "e-1", "source": "ci"}, build=None)
 ORIGIN = [answer(revisions=[{"revision": 4, "by": "Ada"}]), PROVENANCE]
 CHANGED = {"change": "changed", "kind": "Service", "name": "hello"}
 DRIFT = {"resources": [CHANGED | {"properties": [{"path": "spec.replicas", "recorded": 1, "found": 5}]}]}
-OF_HELLO, FAILED = "third_party_id=shop&parser_id=hello", f"failed  12s   {AT}  no module tea"
+OF_HELLO, FAILED = "third_party_id=shop&parser_id=hello", f"failed  12s       {AT}  no module tea"
 ORIGIN_TOLD = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
 REVISIONS = [{"revision": n, "image_uri": "i", "handler": "h", "configuration": {"N": n}} for n in (2, 1)]
 COMPARED = [answer(revisions=REVISIONS), *(archive({"a.py": f"same\n{word}\n"}) for word in ("old", "new"))]
@@ -85,7 +85,7 @@ def test_a_terminal_gets_a_link_that_signs_in_and_a_browser_with_it(cli, monkeyp
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "secret")
     monkeypatch.setattr("webbrowser.open", (opened := []).append)
     err = cli("console", (401, {}, b"<!doctype html>"), typed="").err
-    assert (opened, err) == ([saying("ticket")], saying(f"to sign in, once…: {opened[0]}"))
+    assert (opened, err) == ([saying("ticket")], saying(f"single-use sign-in link…: {opened[0]}"))
 
 
 @cases(("get hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
@@ -100,11 +100,11 @@ def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count
 
 
 @cases(
-    ({}, "succeeded", "kind … a handler: JSON by POST / is an event; GET, forms and other paths"),
-    ({"configuration": {"http": {}}}, "succeeded", "kind … a handler for requests and events"),
-    ({"configuration": {"durable": {}}}, "succeeded", "kind … a durable handler for events: it refuses"),
+    ({}, "succeeded", "kind … a handler: JSON sent to POST / is an event; GET, forms and other paths"),
+    ({"configuration": {"http": {}}}, "succeeded", "kind … a handler for HTTP requests and events"),
+    ({"configuration": {"durable": {}}}, "succeeded", "kind … a durable event handler: it rejects"),
     ({"handler": f"{WEB}app.app"}, "succeeded", "kind … a web application"),
-    ({"handler": "Dockerfile"}, "succeeded", "kind … a server of its own"),
+    ({"handler": "Dockerfile"}, "succeeded", "kind … a custom server"),
     ({"build_id": "build-older"}, "succeeded", "build … build-older succeeded"),
     ({}, "running", "build … build-7 running"),
 )
@@ -142,16 +142,16 @@ def missing(name):
 
 @cases(
     ("ls -o name --limit 2", PAGES, Exit.DONE, "shop/ready\nshop/ready\n", ""),
-    ("ls -o name --limit 1", PAGES, Exit.DONE, "shop/ready\n", "the first 1 are"),
+    ("ls -o name --limit 1", PAGES, Exit.DONE, "shop/ready\n", "truncated at 1;"),
     ("help up", [], Exit.DONE, "usage: kn-lambda deploy…", ""),
     ("send a.b --show-curl {}", [], Exit.DONE, 'curl…"data": {}…', "…"),
     ("build logs build-1", [built("succeeded")], Exit.DONE, "COPY code\n", ""),
     ("build logs build-1", [built("failed")], Exit.FAILED, "COPY code\n", "failed: no space\n"),
-    ("plan --image f:1", [answer(**PLAN)], Exit.DONE, PLAN_TOLD, "just this change: --plan-id plan-1"),
+    ("plan --image f:1", [answer(**PLAN)], Exit.DONE, PLAN_TOLD, "exactly this plan: --plan-id plan-1"),
     ("plan --image f:1 --expect-no-changes", [answer(**PLAN)], Exit.CHANGES, PLAN_TOLD, "--plan-id plan-1"),
-    ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_TOLD, "only the platform causes"),
+    ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_TOLD, "come from the platform"),
     ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", ""),
-    ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_TOLD, "else: kn-lambda approve plan-1\n"),
+    ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_TOLD, "different user: kn-lambda approve plan-1\n"),
     ("delete a b --yes", [*[answer(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
     ("send a.b {}", [answer(status="acknowledged", message="2 take it")], Exit.DONE, "2 take it\n", "…"),
     ("send a.b {}", [answer(status="parked", message="it waits")], Exit.WAITS, "it waits\n", "…"),
@@ -163,20 +163,20 @@ def missing(name):
     *((f"{one} no", [NONE], Exit.UNKNOWN, "", "kn-lambda ls") for one in ("promote", "rollback", "delete")),
     ("get helo", missing("helo"), Exit.UNKNOWN, "", "no function shop/helo (did you mean shop/hello?)\n"),
     ("get x", missing("x"), Exit.UNKNOWN, "", "there is no function shop/x\n  see: kn-lambda ls"),
-    ("logs --correlation c", [answer(lines=[], complete=False)], 0, "", "of c…--since 12h…not all lines"),
-    ("why hello", [answer(revision=None)], Exit.UNKNOWN, "", "has no revision yet"),
-    ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "CONSOLE is off"),
+    ("logs --correlation c", [answer(lines=[], complete=False)], 0, "", "ID c…--since 12h…incomplete"),
+    ("why hello", [answer(revision=None)], Exit.UNKNOWN, "", "has no revisions yet"),
+    ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "disabled…CONSOLE"),
 )
 def test_output_and_exit_status_are_those_of_the_result(line, answers, status, printed, said, cli, server):
     assert cli(line, *answers) == (status, Like(printed), saying(said))
     assert all(one.json().get("dryrun", False) == line.startswith("plan") for one in server.asked("POST"))
 
 
-QUESTION = "delete shop/a (2 runs stopped, 1 run left to end)"
+QUESTION = "delete shop/a (2 runs will be stopped, 1 run will be left to finish)"
 
 
 @cases(
-    ("", None, Exit.MISUSED, f"{QUESTION}: there is no terminal for the confirmation; give --yes"),
+    ("", None, Exit.MISUSED, f"{QUESTION}: cannot ask for confirmation without a terminal; use --yes"),
     ("--yes", None, Exit.DONE, "…"),
     *(("", typed, Exit.DONE, f"{QUESTION}? [y/N]") for typed in ("y", "YES")),
     *(("", typed, Exit.MISUSED, "nothing was changed") for typed in ("", "no")),
@@ -209,7 +209,7 @@ def entry(**fields):
 )
 def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(flags, text, printed, cli):
     lines = stream(unread={"message": "no route"}, message=logged(text), end={})
-    assert cli(f"logs orders {flags}", lines) == (0, printed and f"10:00:01 pod-a  {printed}\n", "no route\n")
+    assert cli(f"logs orders {flags}", lines) == (0, printed and f"10:00:01 [pod pod-a]  {printed}\n", "no route\n")
 
 
 @cases(("never", "", False), ("always", None, True))
@@ -235,9 +235,14 @@ TAKEN, KEPT, LOST = answer(why=None), answer(functions=[]), answer(functions=[HE
 
 
 @cases(
-    (TAKEN, KEPT, Exit.DONE, "ok    events    the Broker takes them"),
-    (answer(why="500"), KEPT, Exit.UNREACHED, "the Broker takes no events: 500"),
-    (TAKEN, LOST, Exit.UNREACHED, "shop/hello runs, and the state has lost it…kubectl -n ns delete ksvc,"),
+    (TAKEN, KEPT, Exit.DONE, "ok    events         the Broker accepts events"),
+    (answer(why="500"), KEPT, Exit.UNREACHED, "the Broker is not accepting events: 500"),
+    (
+        TAKEN,
+        LOST,
+        Exit.UNREACHED,
+        "shop/hello is running but is missing from the state…kubectl -n ns delete ksvc,",
+    ),
     an_older_service=(answer(404), answer(404), Exit.DONE, "ok    events"),
 )
 def test_the_doctor_tells_what_the_service_finds(broker, unknown, status, said, cli, server, monkeypatch):

@@ -61,7 +61,10 @@ def test_flags_become_settings(flags, field, expected, deploy, server):
 
 def test_a_token_in_clear_text_is_not_sent(deploy, server):
     written(".", {".npmrc": "//npm.example.com/:_authToken=abc\n"})
-    assert (deploy("", NEW), len(server.seen)) == ((Exit.MISUSED, "", saying(".npmrc holds a token")), 1)
+    assert (deploy("", NEW), len(server.seen)) == (
+        (Exit.MISUSED, "", saying(".npmrc contains a plaintext token")),
+        1,
+    )
 
 
 @cases(("pass", {"parser.py"}), ("open('function.yaml')", {"parser.py", "function.yaml"}))
@@ -71,7 +74,7 @@ def test_function_yaml_is_code_only_where_the_code_names_it(code, sent, deploy, 
     assert uploaded(server) == sent
 
 
-OLD, FAILED = archive("parser.py .env data/rates.json"), READY | {"failure": "it does not start"}
+OLD, FAILED = archive("parser.py .env data/rates.json"), READY | {"failure": "it failed to start"}
 IN_A_MONOREPO = archive("apps/orders/parser.py apps/orders/.env", {".funcfolder": "apps/orders"})
 
 
@@ -88,17 +91,17 @@ def test_files_that_it_has_are_sent_until_funcignore_decides(revisions, code, ow
     written(".", ".env data/rates.json", {".gitignore": "data/", ".funcignore": own})
     err = deploy("", answer(revisions=revisions), *code, *UPLOAD, ENOUGH).err
     assert uploaded(server) & {".env", "data/rates.json"} == {*kept.split()}
-    said = err.partition("sent, as the function has them: ")[2].partition(" (")[0]
+    said = err.partition("included because the deployed function has them: ")[2].partition(" (")[0]
     assert said.replace("data/", "data/rates.json") == ", ".join(kept.split())
 
 
 @cases(
-    ({}, "a.py", {}, {"durable": {}}, "a.py imports AWS's durable execution SDK"),
+    ({}, "a.py", {}, {"durable": {}}, "a.py imports the AWS durable execution SDK"),
     ({}, "a.py", {"durable": {"retention_days": 3}}, {"durable": {"retention_days": 3}}, ""),
     ({"durable": {"retentionDays": 3}}, "a.py", {}, {}, ""),
     ({"durable": False}, "a.py", {}, {}, ""),
     ({}, "", {}, {}, ""),
-    ({}, "", {"durable": {}}, {"durable": {}}, "stays durable"),
+    ({}, "", {"durable": {}}, {"durable": {}}, "remains durable"),
     ({"durable": {}}, "", {"durable": {}}, {}, ""),
 )
 def test_a_function_is_made_durable_only_where_nobody_has_said_otherwise(spec, file, now, added, notice):
@@ -176,7 +179,9 @@ def test_a_deployment_over_a_colleagues_commit_is_asked_for(flags, typed, answer
 )
 def test_a_failure_for_want_of_a_file_that_stayed_here_names_the_way_out(reason, file):
     left_out = ["config/", "local_settings.py", "main.log", "prices.csv", "secrets.json", "shop/keys.py"]
-    said = file and f"; {file} was left out: a line !{file} in .funcignore sends it"
+    said = (
+        file and f"; {file} was excluded from the upload: add the line !{file} to .funcignore to include it"
+    )
     assert remedy_for_missing(reason, left_out) == saying(said)
 
 
@@ -197,11 +202,11 @@ def reply(status="done", **fields):
 REBUILT = building("v3", BuildStatus.SUCCEEDED, run(building("v3", BuildStatus.RUNNING, GIVEN_UP), "v3", 300))
 STARTING = image(sound(None))[0]
 NO_NODE = told(STARTING, rollout={"waits": "0/1 nodes are available"})
-NOT_YET = "revision 4 is not ready yet: 0/1 nodes are available; revision 3 answers"
-OVERTAKEN = "another change took the place of yours: "
+NOT_YET = "revision 4 is not ready yet: 0/1 nodes are available; revision 3 is serving traffic"
+OVERTAKEN = "your change was superseded by another change: "
 QUEUED, BUILDS = building("v1", BuildStatus.QUEUED), building("v1", BuildStatus.RUNNING)
 PLACES = [told(QUEUED, build={"queue": {"position": at, "waiting": 2}}) for at in (2, 1)]
-IN_THE_QUEUE = "".join(f"  a build waits for its turn: it is {at} of 2 in the queue\n" for at in (2, 1))
+IN_THE_QUEUE = "".join(f"  a build is queued: position {at} of 2 in the queue\n" for at in (2, 1))
 OWN = {"build_id": BUILDS.build.build_id}
 LOG = stream(waits={"why": "no node"}, message="COPY code", end={})
 BUILT = told(look(run(BUILDS, "v1", 0), 50))
@@ -212,15 +217,23 @@ def ready(policy):
 
 
 @cases(
-    ([reply(), told(GIVEN_UP)], Exit.FAILED, "revision 2 was given up, revision 1 runs again: exit code 1"),
-    ([reply(revision=1), told(SECOND)], Exit.FAILED, f"{OVERTAKEN}revision 2 of tp1/parser1 came after 1"),
+    (
+        [reply(), told(GIVEN_UP)],
+        Exit.FAILED,
+        "revision 2 was aborted and rolled back to revision 1: exit code 1",
+    ),
+    (
+        [reply(revision=1), told(SECOND)],
+        Exit.FAILED,
+        f"{OVERTAKEN}revision 2 of tp1/parser1 replaced revision 1",
+    ),
     ([reply(build_id="mine"), told(worlds.building())], Exit.FAILED, f"{OVERTAKEN}your build of tp1/parser1"),
     ([reply(), told(building("v3", BuildStatus.RUNNING, GIVEN_UP)), told(REBUILT)], 0, "s)\nrevision 4 of"),
     ([reply(revision=4), NO_NODE, NO_NODE, told(look(STARTING, 5))], 0, f"s)\n  {NOT_YET}\nrevision 4 of"),
     ([reply("queued", **OWN), *PLACES, told(BUILDS), LOG, BUILT], 0, f"s)\n{IN_THE_QUEUE}  no node\n  COPY"),
     ([reply("started", **OWN), stream(error={"error": "away"}), BUILT], 0, "log is unavailable: away\n"),
-    (ready(None), 0, "is ready: it has all of the traffic (…)\n  next: kn-lambda invoke shop/hello '{}'"),
-    (ready(CANARY), 0, "it has 10 % of the traffic, and gets 50 % by itself after 60 s"),
+    (ready(None), 0, "is ready: it receives all traffic (…)\n  next: kn-lambda invoke shop/hello '{}'"),
+    (ready(CANARY), 0, "it receives 10% of traffic and advances to 50% automatically after 60 s"),
     (ready(replace(CANARY, pause_seconds=0)), 0, "to be promoted (…)\n  next: kn-lambda promote tp1/parser1"),
 )
 def test_a_deployment_says_once_what_it_waits_for_and_how_it_ends(answers, status, said, deploy, server):
@@ -237,7 +250,7 @@ def test_a_builds_log_is_not_followed_beyond_the_timeout(deploy, server):
 
 def test_an_interrupted_wait_says_that_the_deployment_goes_on(deploy, clock):
     clock.events[0] = ctrl_c
-    said = saying("goes on\n…get shop/hello --watch\n…build cancel b-1")
+    said = saying("continues\n…describe shop/hello --watch\n…build cancel b-1")
     assert deploy("--image f:1", reply("started", build_id="b-1"), None) == (Exit.INTERRUPTED, "", said)
 
 
@@ -298,7 +311,7 @@ def test_all_folders_are_sent_before_any_is_waited_for(words, status, done, resu
     ("", {"ts/package.json": "{}", "ts/src/index.ts": "export function handler() {}"}, "ts", "…"),
     ("requirements.txt", handlers("src/jobs/one/parser.py"), "one", "…"),
     ("own/function.yaml own/Dockerfile", handlers("own/tools/parser.py"), "own", "…"),
-    ("own/Dockerfile", handlers("one/parser.py"), "one", "no function was found in below/own"),
+    ("own/Dockerfile", handlers("one/parser.py"), "one", "no function found in below/own"),
 )
 def test_functions_are_found_below_a_folder(empty, files, sent, said, steps, cli):
     written("below", empty, files)

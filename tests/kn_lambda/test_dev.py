@@ -86,7 +86,7 @@ def test_requests_through_a_tunnel_are_served(dev):
 
 def test_the_saved_code_runs_each_time_with_the_paths_of_the_project_and_a_mistake_ends_nothing(dev, here):
     mistake, mended = {"function.yaml": "["}, {"function.yaml": ""} | returning(2)
-    said = saying(f"{here}/parser.py\n…function.yaml is no YAML")
+    said = saying(f"{here}/parser.py\n…function.yaml is not valid YAML")
     assert dev(returning(0, "print(__file__)"), returning(1), mistake, mended) == ([0, 1, 2], said)
 
 
@@ -98,8 +98,16 @@ def test_go_says_what_is_wrong_line_by_line(dev):
 
 
 @cases(
-    ({"handler.py": f"import aws_durable_execution_sdk_python\n{PYTHON}"}, False, "is durable…kn-lambda run"),
-    (handlers("parser.js") | {"function.yaml": "spec: {durable: {}}"}, False, "is durable…kn-lambda run"),
+    (
+        {"handler.py": f"import aws_durable_execution_sdk_python\n{PYTHON}"},
+        False,
+        "is a durable function…kn-lambda run",
+    ),
+    (
+        handlers("parser.js") | {"function.yaml": "spec: {durable: {}}"},
+        False,
+        "is a durable function…kn-lambda run",
+    ),
     (handlers("parser.py"), True, "port … is not available"),
 )
 def test_it_does_not_begin_with_a_durable_function_or_a_port_of_others(files, is_taken, said, cli, server):
@@ -178,7 +186,7 @@ def test_output_of_an_installation_is_shown_unchanged(dev, registries):
 def test_packages_beside_the_folder_are_those_that_their_own_tool_installed(dev, here, monkeypatch):
     written(here, ".git/file", {"libs/prices/prices.py": "TEA = 3"})
     monkeypatch.chdir(written("apps/orders", {"requirements.txt": "-e ../../libs/prices"}))
-    said = saying("orders needs ../../libs/prices; install its packages there first")
+    said = saying("orders depends on ../../libs/prices; first install its packages")
     assert dev(returning("prices.TEA", "import prices")) == ([], said)
     venv.create(here / ".venv", symlinks=True)
     written(*here.glob(".venv/lib/python*/site-packages"), {"prices.pth": f"{here}/libs/prices\n"})

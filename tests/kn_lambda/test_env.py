@@ -106,9 +106,22 @@ def lost(server, monkeypatch):
     return made
 
 
-@cases(("", "…\nacme/lost  impossible it is\n"), ("-o name", "acme/lost\n"))
+@cases(
+    ("there is no function acme/lost", Exit.DONE, "5 functions"),
+    ("no route exists at this path", Exit.UNKNOWN, ""),
+)
+def test_restore_skips_a_function_that_was_never_deployed(error, status, summary, lost, server, cli):
+    server.handler = lambda request: (
+        answer(404, error=error)
+        if request.target.endswith(("/lost/restore", "/health"))
+        else lost.handle(request)
+    )
+    assert cli("env restore --dry-run")[:2] == (status, saying(summary))
+
+
+@cases(("", "…\nacme/lost     impossible it is\n"), ("-o name", "acme/lost\n"))
 def test_quick_functions_come_first_and_failures_are_listed(flags, listed, lost, cli):
-    said = saying("1 of 4  acme/late runs…4 of 4  acme/slow runs")
+    said = saying("1 of 4  acme/late is running…4 of 4  acme/slow is running")
     assert cli(f"env restore {flags}") == (Exit.FAILED, Like(listed), said)
     assert sorted(lost.asked) == ["late", "quick", "short", "slow"]
 
@@ -124,21 +137,21 @@ def test_a_function_is_asked_for_as_long_as_that_may_help(actions, refusals, tim
     status, out, err = cli("env restore -o json")
     assert (status, lost.asked) == (Exit.FAILED if why else Exit.DONE, ["it"] * times)
     assert [one["why"] for one in json.loads(out)] == ([why] if why else [])
-    assert ("all functions run" in err) == (not why)
+    assert ("all functions are running" in err) == (not why)
 
 
 def test_ctrl_c_says_how_to_go_on(lost, cli, clock):
     clock.events[0] = ctrl_c
-    assert cli("env restore") == (Exit.INTERRUPTED, "", saying("for the rest: kn-lambda env restore"))
+    assert cli("env restore") == (Exit.INTERRUPTED, "", saying("to restore the rest: kn-lambda env restore"))
 
 
-NO_EVENTS = "the Broker takes no events: 500"
+NO_EVENTS = "the Broker is not accepting events: 500"
 
 
 @cases(
-    ("service", "", "", Exit.UNREACHED, "run this in the folder of its program", [], []),
-    ("service", "Pulumi.yaml", "--plan", 0, "waits for KEY in the Secret own", ["preview --refresh"], []),
-    ("service", "Pulumi.yaml", "--yes", 0, "comes first", ["up --refresh --yes"], ["quick"]),
+    ("service", "", "", Exit.UNREACHED, "run this command in the environment's project folder", [], []),
+    ("service", "Pulumi.yaml", "--plan", 0, "needs the key KEY in the Secret own", ["preview --refresh"], []),
+    ("service", "Pulumi.yaml", "--yes", 0, "must be restored first", ["up --refresh --yes"], ["quick"]),
     ("broker", "Pulumi.yaml", "", 0, f"{NO_EVENTS}…waiting…{NO_EVENTS}", ["up --refresh"], ["quick"]),
     ("broker", "Pulumi.yaml", "--plan", 0, NO_EVENTS, [], []),
     ("broker", "", "", 0, NO_EVENTS, [], ["quick"]),
@@ -170,11 +183,16 @@ def test_a_plan_changes_nothing_and_says_what_comes_back_and_which_secrets_do_no
         [ "$4" = /api/v1/namespaces/ns/secrets/all ] && exec echo '{"data": {"TOKEN": "eA=="}}'
         echo 'Error from server (NotFound)' >&2; exit 1""")
     status, out, _ = cli("env restore --plan --kube-context c --namespace ns")
-    named = "acme/quick waits for KEY in the Secret function-acme-quick: kn-lambda secret set acme/quick KEY"
+    named = (
+        "acme/quick needs the key KEY in the Secret function-acme-quick: kn-lambda secret set acme/quick KEY"
+    )
     assert (status, lost.asked) == (0, [])
     assert [line.strip() for line in out.splitlines() if "Secret" in line] == [named]
-    assert out == saying("6 functions\n… 1  run, … 2  put back at once\n… 2  built again…which took 3 min\n")
-    assert out == saying("acme/short: build…acme/slow: build… 1  cannot come back…acme/lost: impossible")
+    assert out == saying(
+        "6 functions\n… 1  already running\n… 2  can be restored immediately\n"
+        "… 2  to be rebuilt…(last build time: 3 min)\n"
+    )
+    assert out == saying("acme/short: build…acme/slow: build… 1  cannot be restored…acme/lost: impossible")
 
 
 @pytest.fixture
@@ -201,7 +219,7 @@ def stored(local_api):
 def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_needs(secret, local_api):
     for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed\r\n")):
         assert secret(f"set hello {key}", value)[::2] == (0, saying(f"next: … --secret {key}"))
-    assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", saying("was given"))
+    assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", saying("was provided"))
     assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", saying("nowhere"))
     assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
@@ -258,4 +276,6 @@ def test_a_local_cluster_gets_the_users_token_and_keeps_what_others_store(cli, s
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
     assert {one.headers["Authorization"] for one in server.seen[:6]} == {"Bearer own"}
     refusal = answer(403, reason="Forbidden", message="not yours")
-    assert cli("secret ls f --namespace ns", refusal).err == saying("the cluster refuses this: not yours")
+    assert cli("secret ls f --namespace ns", refusal).err == saying(
+        "the cluster rejected the request: not yours"
+    )

@@ -5,7 +5,8 @@ import re
 import shlex
 
 from automation.functions.description import describe
-from kn_lambda.command_list import COMMANDS
+from kn_lambda import conditions
+from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
 from kn_lambda.hints import copyable
 from tests.automation import worlds
 from tests.automation.tables import cases
@@ -13,7 +14,7 @@ from tests.kn_lambda.world import ROOT, answer, handlers, parsed, saying, writte
 
 OWN = ".venv/bin/kn-lambda"
 ROOMS = ("kn_lambda", "automation", "service", "console", "components", "local", "doctor")
-GROUPS = "|".join({name.split()[0] for name in COMMANDS})
+GROUPS = "|".join({name.split()[0] for name in (*COMMANDS, *FORMER_COMMANDS)})
 HINT = re.compile(rf"kn-lambda ((?:{GROUPS})\b.*?)(?=$|[`,;\n]| &&| looks for| in a Git)")
 UNKNOWN = {
     "context set NAME --server URL --token-stdin",
@@ -74,7 +75,7 @@ NOBODYS = answer(status="acknowledged", message="nothing to do")
     (".", "get tp1/parser1", OLD, "next: kn-lambda deploy parser1 --name tp1/parser1"),
     ("parser1", "get tp1/parser1", OLD, "next: kn-lambda deploy . --name tp1/parser1"),
     ("..", "get tp1/parser1", OLD, "next: kn-lambda deploy FOLDER --name tp1/parser1"),
-    (".", "build ls parser1", answer(builds=[]), "the first one: kn-lambda deploy parser1"),
+    (".", "build ls parser1", answer(builds=[]), "to start one: kn-lambda deploy parser1"),
     (".", "invoke parser1 --job", answer(message="it allows no jobs"), "see: kn-lambda deploy parser1"),
     (".", "send io.knative.lambda.x --subject f", NOBODYS, "kn-lambda invoke shop/f"),
     (".", "runs check parser1 --code nowhere", None, "kn-lambda runs check parser1 --code parser1"),
@@ -104,3 +105,12 @@ def test_a_hint_has_the_program_and_the_platform_that_were_typed(typed, on_path,
     monkeypatch.setattr("sys.argv", shlex.split(typed))
     monkeypatch.setattr("shutil.which", lambda name: on_path)
     assert copyable(text) == told
+
+
+@cases(
+    ("get shop/hello --watch", "describe shop/hello --watch"),
+    ("dead ls", "dlq ls"),
+    ("logs shop/get", "logs shop/get"),
+)
+def test_advice_from_an_older_control_plane_is_shown_with_the_documented_names(former, documented):
+    assert conditions.commands([{"remedies": [{"command": former}]}]) == [documented]

@@ -147,4 +147,6 @@ def test_monorepos_keep_their_folders(shop, home):
     expected = tree(files, {".funcfolder": "apps/orders\n"}, "apps/orders/notes libs/prices/notes")
     assert {name: path.read_text() for name, path in whole.files.items()} == expected
     assert whole.linked == [PRICES]
-    assert whole.told_beside == [Like(f"{PRICES}: left out: .env.0, ….env.5 and 3 more (a line !NAME in …")]
+    assert whole.told_beside == [
+        Like(f"{PRICES}: excluded: .env.0, ….env.5 and 3 more (to include a file, add the line !NAME to …")
+    ]

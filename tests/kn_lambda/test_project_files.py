@@ -55,7 +55,9 @@ def test_ignored_files_are_left_out_and_named(files, sent, left_out, project):
     found = contents_of(written(project, PARSER, files, sent, *(one for one in names if one[-1] != "/")))
     assert {path for path in found.files if not path.endswith("ignore")} == {"parser.py", *sent.split()}
     assert found.left_out == names
-    assert found.told == f"left out: {', '.join(names)} (a line !NAME in .funcignore sends one)"
+    assert (
+        found.told == f"excluded: {', '.join(names)} (to include a file, add the line !NAME to .funcignore)"
+    )
 
 
 MAIN = tree({"package.json": '{"main": "dist/index.js"}'}, handlers("dist/index.js"), "dist/lib/a.js build/x")
@@ -124,12 +126,16 @@ PACKAGES = PARSER | {"node_modules/x.js": ""}
 
 
 @cases(
-    ("", {}, "holds no files"),
-    (".env", {}, "no files but .env, which"),
-    ("../a.py", {"main.py": "../a.py"}, "hello holds no files but main.py, links to what is elsewhere"),
+    ("", {}, "contains no files to deploy"),
+    (".env", {}, "no files to deploy; ignored by Git or .funcignore: .env"),
+    (
+        "../a.py",
+        {"main.py": "../a.py"},
+        "hello contains no files to deploy; symbolic links to external files…: main.py",
+    ),
     (PARSER | {".funcignore": "Grüße".encode("latin-1")}, {}, ".funcignore is not UTF-8"),
-    (PACKAGES, {"gone": "nowhere"}, "gone is a broken link"),
-    (PACKAGES, {"package.json": "nowhere"}, "package.json is a broken link"),
+    (PACKAGES, {"gone": "nowhere"}, "gone is a broken symbolic link"),
+    (PACKAGES, {"package.json": "nowhere"}, "package.json is a broken symbolic link"),
 )
 def test_a_folder_that_cannot_be_sent_says_why(files, links, said, here):
     written(here, files)
@@ -150,7 +156,7 @@ def test_a_folder_that_cannot_be_sent_says_why(files, links, said, here):
     (handlers("a/index.js") | {"package.json": '{"private": true}'}, "a"),
 )
 def test_a_folder_of_functions_is_none_itself(files, named, here):
-    with refused(f"folder of functions: {named}; name one") as error:
+    with refused(f"function folders: {named}; specify one") as error:
         files_of(written(here, files))
     assert error.value.hint == f"deploy {here}/{named.partition(',')[0]}"
 
@@ -229,7 +235,7 @@ def test_a_link_that_leaves_the_project_or_leads_around_itself_is_only_named(tar
     found = contents_of(orders)
     assert found.files.keys() - {"main.py", "tea/prices.py"} == (set() if foreign else {"there"})
     assert found.foreign == foreign.split()
-    assert not foreign or f"left out: {foreign} (links are followed within the same Git" in found.told
+    assert not foreign or f"excluded: {foreign} (links are followed only within the same Git" in found.told
 
 
 BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "5"}}'

@@ -107,7 +107,7 @@ def test_restart_sends_no_source_and_waits_for_the_revision(platform, cli, serve
     ("hello", PARKED, {}, Exit.WAITS, "kn-lambda approve plan-1"),
     ("hello", OLD_SERVICE, {}, Exit.UNREACHED, "too old to restart functions…--env restarted_at="),
     ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),
-    ("hello --timeout soon", None, {}, Exit.MISUSED, "not a duration"),
+    ("hello --timeout soon", None, {}, Exit.MISUSED, "invalid duration"),
 )
 def test_restart_has_the_exit_statuses_of_a_change(arguments, reply, state, status, message, platform, cli):
     platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
@@ -136,9 +136,9 @@ def test_a_key_that_no_function_references_restarts_nothing(platform, cli):
 @cases(
     (FORBIDDEN, {}, "failed", "lacks the permission…next: kn-lambda restart shop/hello"),
     (OLD_SERVICE, {}, "failed", "too old…kn-lambda deploy . --name shop/hello --env restarted_at="),
-    (PARKED, {}, "pending_approval", "needs approval (production)…kn-lambda approve plan-1"),
+    (PARKED, {}, "pending_approval", "requires approval (production)…kn-lambda approve plan-1"),
     (RESTARTED, rollout(failure="it crashes"), "failed", "it crashes…kn-lambda logs shop/hello"),
-    (RESTARTED, rollout(), "not_ready", "not ready yet…kn-lambda get shop/hello --watch"),
+    (RESTARTED, rollout(), "not_ready", "not ready yet…kn-lambda describe shop/hello --watch"),
 )
 def test_a_restart_that_does_not_succeed_is_a_warning_and_affects_no_other(
     reply, state, result, advice, platform, cli
@@ -217,11 +217,11 @@ def test_the_command_is_named_only_if_it_writes_that_key(name, secret, key, expe
 
 
 @cases(
-    ({}, "may still wait for its certificate…next: curl"),
-    ({"address_problem": None}, "for anybody\n  next: curl"),
+    ({}, "may still be waiting for its certificate…next: curl"),
+    ({"address_problem": None}, "without authentication\n  next: curl"),
     (
         {"address_problem": PENDING},
-        "waits for its certificate: no such host\n  next: kn-lambda get shop/hello --watch",
+        "is waiting for its certificate: no such host\n  next: kn-lambda describe shop/hello --watch",
     ),
 )
 def test_a_rollout_succeeds_and_reports_a_missing_certificate(fields, expected, platform, cli):

@@ -49,23 +49,26 @@ def test_runs_are_listed_with_their_last_time_calls_state_error_and_next_try(cli
     status, out, _ = cli("runs ls --limit 2", listed)
     assert status == 0
     assert [" ".join(line.split()) for line in out.splitlines()] == [
-        "RUN FUNCTION KIND REVISION LAST CALLS STATE PLACE WHY",
+        "RUN FUNCTION KIND REVISION UPDATED ATTEMPTS STATE LOCATION MESSAGE",
         f"55555555 shop/prices call 2 {AT.format(5)} 1 failed - no vat",
-        saying("44444444 … next try in 5 min: no vat"),
+        saying("44444444 … next attempt in 5 min: no vat"),
     ]
-    assert "next try in 5 min: no vat" in cli("runs ls --all", listed).out
+    assert "next attempt in 5 min: no vat" in cli("runs ls --all", listed).out
 
 
 @cases(("", "acme mine"), ("other", "shop other"), ("-A", ""), ("--all", "acme mine"))
 def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
     written(".", {"function.yaml": "metadata: {namespace: acme, name: mine}"})
-    assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dead ls"))
+    assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dlq ls"))
     assert re.findall(r"_id=(\w+)", server.seen[0].target) == asked.split()
 
 
 @cases(
-    ({"state": "waiting", "attempts": 0}, "waiting, not begun yet, last change at 2026-01-01T00:00:01Z\n…"),
-    ({"state": "running", "obstacle": "no node is free"}, "running, begun once…\nno node is free\n…"),
+    (
+        {"state": "waiting", "attempts": 0},
+        "waiting, not started yet, last updated at 2026-01-01T00:00:01Z\n…",
+    ),
+    ({"state": "running", "obstacle": "no node is free"}, "running, started once…\nno node is free\n…"),
 )
 def test_a_job_without_a_pod_says_why(fields, told):
     job = run(1, kind="job", event={"type": "job.start", "id": "e-1", "source": "shop"}, lines=[], **fields)
@@ -73,20 +76,32 @@ def test_a_job_without_a_pod_says_why(fields, told):
     assert "\n".join(lines_of(job, Output())) == Like(f"shop/prices, revision 2: {told}")
 
 
-OUTCOMES = """11111111  call at 00:00:01: succeeded
-22222222  order 2: not sent: its event is not kept
+OUTCOMES = """11111111  invocation at 00:00:01: succeeded
+22222222  order 2: not retried: its event is not kept
 55555555  order 5: failed again: RUNTIME_ERROR: no vat
 """
 
 
 @cases(
-    ("prices --yes", None, Exit.FAILED, f"{OUTCOMES}…1 of 3 failed calls of shop/prices done", "125"),
+    (
+        "prices --yes",
+        None,
+        Exit.FAILED,
+        f"{OUTCOMES}…1 of 3 failed invocations of shop/prices retried successfully",
+        "125",
+    ),
     ("prices --yes -o json", None, Exit.FAILED, '"succeeded"…}\n{…"refused"…}\n{…"failed"', "125"),
-    ("--yes", None, Exit.FAILED, "1 of 3 failed calls of shop/prices done", "125"),
-    ("prices --plan", None, Exit.DONE, "3 failed calls of shop/prices would be sent again", ""),
-    ("prices", None, Exit.MISUSED, "send 3 failed calls of shop/prices again: there is no terminal", ""),
-    ("prices", "n", Exit.MISUSED, "send 3 failed calls of shop/prices again? [y/N]", ""),
-    ("prices", "y", Exit.FAILED, "send 3 failed calls of shop/prices again? [y/N]", "125"),
+    ("--yes", None, Exit.FAILED, "1 of 3 failed invocations of shop/prices retried successfully", "125"),
+    ("prices --plan", None, Exit.DONE, "3 failed invocations of shop/prices would be retried", ""),
+    (
+        "prices",
+        None,
+        Exit.MISUSED,
+        "retry 3 failed invocations of shop/prices: cannot ask for confirmation",
+        "",
+    ),
+    ("prices", "n", Exit.MISUSED, "retry 3 failed invocations of shop/prices? [y/N]", ""),
+    ("prices", "y", Exit.FAILED, "retry 3 failed invocations of shop/prices? [y/N]", "125"),
 )
 def test_calls_are_repeated_with_consent_once_and_the_oldest_first(
     words, typed, status, said, sent, repeated, cli, monkeypatch
@@ -100,16 +115,16 @@ KEPT = AT.format(0)
 LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
 LETTER |= {"cause": "runtime_error", "kept_at": KEPT, "data": '{"order": 17}'}
 LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
-QUESTION = "send 2 dead letters of cause timeout again? [y/N]"
+QUESTION = "replay 2 dead letters with cause timeout? [y/N]"
 
 
 @cases(
-    ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dead ls", "", {}),
-    ("purge abc --yes", None, Exit.MISUSED, "kn-lambda dead ls", "", {}),
-    ("purge", None, Exit.MISUSED, "delete 2 dead letters: there is no terminal", "", {}),
-    ("purge --plan", None, Exit.DONE, "2 of 2 would be deleted", "", {}),
+    ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dlq ls", "", {}),
+    ("purge abc --yes", None, Exit.MISUSED, "kn-lambda dlq ls", "", {}),
+    ("purge", None, Exit.MISUSED, "delete 2 dead letters: cannot ask for confirmation", "", {}),
+    ("purge --plan", None, Exit.DONE, "2 of 2 dead letters would be deleted", "", {}),
     ("purge --yes", None, Exit.DONE, "…", "purge", {"count": 2, "confirm": True}),
-    ("replay --plan", None, Exit.DONE, "2 of 2 would be sent again", "", {}),
+    ("replay --plan", None, Exit.DONE, "2 of 2 dead letters would be replayed", "", {}),
     ("replay abc1", None, Exit.DONE, "…", "letters/abc1/replay", {}),
     ("replay", None, Exit.DONE, "…", "replay", {"count": 2}),
     ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", {"filter": "cause=timeout", "count": 2}),
@@ -128,8 +143,8 @@ def test_letters_are_taken_only_if_meant_and_agreed(words, typed, status, said, 
 @cases(
     ("ls", answer(runs=[run(1)]), f"shop/prices order 17 11111111 {KEPT} 0 runtime_error no vat", True),
     ("ls", answer(runs=[]), "0 runtime_error the function's code failed", False),
-    ("show abc", answer(**run(1)), 'answer no vat data {"order": 17} run 11111111', True),
-    ("show abc", answer(404), "function shop/prices call order.paid, order 17 given up", False),
+    ("show abc", answer(**run(1)), 'response no vat data {"order": 17} run 11111111', True),
+    ("show abc", answer(404), "function shop/prices event order.paid, order 17 dead-lettered", False),
 )
 def test_people_get_words_and_the_run_and_programs_the_letter(words, last, told, is_led, cli):
     call = {"function": "shop/prices", "type": "order.paid", "subject": "order 17", "run_id": "1" * 16}

@@ -114,7 +114,7 @@ def test_it_is_still_known_after_it_was(how, home):
 def test_what_a_folder_brings_is_refused_until_it_is_chosen(address, api, home, cli):
     started(home / "mine/.local/run")
     left_by_a_platform(home / RUN, address, api)
-    with refused("nothing was sent") as error:
+    with refused("no request was sent") as error:
         found()
     assert all(text in error.value.message for text in (f"{home / RUN}/addresses.json", address, api))
     _, program, line = error.value.hint.partition(": kn-lambda ")
@@ -129,7 +129,7 @@ def test_a_checkout_of_the_users_cannot_bring_other_addresses(folder, home, cli)
     (home / ".local/state/kn-lambda/running").symlink_to(home / "project/.local")  # It was killed.
     assert found(folder).server == URL
     written(home / RUN, {"addresses.json": json.dumps({"service": ELSEWHERE})})
-    with refused("not known as yours"):
+    with refused("an untrusted platform"):
         found(folder)
     assert (cli(f"context set local --server {ELSEWHERE}").status, found(folder).server) == (0, ELSEWHERE)
 
@@ -141,20 +141,20 @@ def test_a_file_without_addresses_counts_for_nothing(text, home):
 
 
 @cases(
-    *((line, "nothing was sent") for line in ("ls", "invoke hello {}", "env restore --yes", "doctor")),
-    ("secret set hello PASSWORD --no-input", "nothing was sent"),
+    *((line, "no request was sent") for line in ("ls", "invoke hello {}", "env restore --yes", "doctor")),
+    ("secret set hello PASSWORD --no-input", "no request was sent"),
     ("__complete bash logs ''", ""),
     ("context ls", ""),
     (f"context set local --server {ELSEWHERE}", f"has the address '{ELSEWHERE}'"),
-    ("context set local --server URL --third-party acme", "give another name"),
-    ("context set local", "give another name"),
+    ("context set local --server URL --third-party acme", "choose another name"),
+    ("context set local", "choose another name"),
 )
 def test_no_command_sends_to_what_a_folder_brings_or_chooses_more(line, said, home, cli, server, monkeypatch):
     left_by_a_platform(home / RUN, server.url, server.url)
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "anns-token-0123456789")
     status, _, err = cli(line.replace("URL", server.url), piped=b"s3cr3t")
     assert (status, server.seen) == (Exit.MISUSED if said else Exit.DONE, [])
-    assert said in err if said else "nothing was sent" not in err
+    assert said in err if said else "no request was sent" not in err
 
 
 @cases((None, True), (0o700, True), (0o777, False), ("link", False))
@@ -178,7 +178,7 @@ def test_a_home_that_cannot_be_written_to_is_named(variable, context, home, cli,
     left_by_a_platform(home / RUN, URL, API)
     for name in ("TMPDIR", variable):
         monkeypatch.setenv(name, str(written(home, "file") / "file"))
-    said = saying(f"set {variable} to a folder")
+    said = saying(f"set {variable} to a writable folder")
     assert cli(f"context set {context} --server {URL}") == (Exit.MISUSED, "", said)
 
 
@@ -187,4 +187,4 @@ def test_the_doctor_tells_a_context_of_a_cluster_in_words_and_of_a_file_that_oth
     cli("context set dev --kube-context kind --namespace ns")
     config_file(os.environ).chmod(0o644)
     remedy = "kubectl --context kind --namespace ns get deployments,pods -l "
-    assert cli("doctor").out == saying(f"dev: context kind namespace ns (…other users can read it…{remedy}")
+    assert cli("doctor").out == saying(f"dev: context kind namespace ns (…readable by other users…{remedy}")

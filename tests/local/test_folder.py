@@ -32,7 +32,7 @@ async def test_a_second_platform_leaves_the_folder_of_a_running_one_alone(here):
     kept, second = write(Path(here.data, "platform.log")), Session(Path(here.data), Path(here.data))
     with write(Path(f"{here.data}.lock"), str(os.getpid())).open() as first:
         fcntl.flock(first, fcntl.LOCK_EX)
-        with pytest.raises(StartFailed, match=r"another platform uses .*/run: stop it first"):
+        with pytest.raises(StartFailed, match=r"another local platform is using .*/run; stop it first"):
             await second.start(fresh=True)
     await second.stop()
     assert kept.exists()

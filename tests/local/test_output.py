@@ -65,7 +65,11 @@ def test_a_pipe_gets_each_phase_and_failure_once_and_a_terminal_the_last_state(i
 def test_the_table_has_a_column_for_each_phase_that_somebody_reached():
     (console := screen(False)).print(phase_table([timeline("a", 0.0004, 75.5), timeline("b", 1)]))
     rows = ["function upload start", "a 0 ms 75.50 s", "b 1.00 s -"]
-    assert lines(console)[1:] == [*rows, "upload: code into the bucket", "start: build.start to Job"]
+    assert lines(console)[1:] == [
+        *rows,
+        "upload: upload of the code to the bucket",
+        "start: build.start to Job",
+    ]
 
 
 @given(st.text(st.characters(exclude_characters="\t\n\\")))

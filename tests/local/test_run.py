@@ -61,7 +61,7 @@ async def test_an_example_is_deployed_when_it_is_new_or_changed_but_not_over_wha
 
 
 def test_a_folder_that_is_not_there_is_named_with_a_remedy(tmp_path):
-    with pytest.raises(DeployFailed, match=r"nowhere is not a folder.*parser\.py"):
+    with pytest.raises(DeployFailed, match=r"nowhere is not a folder.*function folder"):
         Example.load(tmp_path / "nowhere")
 
 
@@ -119,13 +119,17 @@ async def test_a_dead_letter_has_the_message_of_its_receivers_answer(world, clie
     assert await client.dead_letters("hello", "another event") == []
 
 
-@pytest.mark.parametrize(("name", "starts"), [("service", 2), ("platform", 0)])
-async def test_a_part_that_ends_is_told_of_and_but_for_the_platform_started_again_ever_later(name, starts):
+@pytest.mark.parametrize(
+    ("name", "label", "starts"), [("service", "control plane", 2), ("platform", "local platform", 0)]
+)
+async def test_a_part_that_ends_is_told_of_and_but_for_the_platform_started_again_ever_later(
+    name, label, starts
+):
     session, told = mock.AsyncMock(log=lambda name: "/a.log", log_tail=lambda name, lines: "last words"), []
     session.ended.side_effect = [-signal.SIGKILL, 3, EOFError]
     with pytest.raises(EOFError if starts else PlatformEnded):
         await keep(session, name, told.append, Backoff(0.001))
-    assert told[0] == f"the {name} has ended (signal SIGKILL); its log, /a.log, ends with:\nlast words"
+    assert told[0] == f"the {label} exited (signal SIGKILL); the last lines of /a.log:\nlast words"
     assert session.start_again.mock_calls == [mock.call(name)] * starts
-    assert told[1::3] == [f"the {name} restarts in {wait} s" for wait in (0.001, 0.002)][:starts]
+    assert told[1::3] == [f"restarting the {label} in {wait} s" for wait in (0.001, 0.002)][:starts]
     assert not starts or "(exit status 3)" in told[3]

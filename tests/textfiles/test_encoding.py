@@ -35,7 +35,7 @@ def test_a_legacy_code_page_is_refused_with_the_files_name_and_what_to_do(encodi
 
 
 def test_bytes_that_are_no_text_are_refused():
-    with pytest.raises(textfiles.UnreadableText, match="picture is no text"):
+    with pytest.raises(textfiles.UnreadableText, match="picture is binary"):
         textfiles.decode(b"abcd\0efg", "picture")
 
 

@@ -87,5 +87,5 @@ def test_files_of_unclear_encoding_are_refused_by_name(tmp_path, name, encoding)
 
 
 def test_a_kubeconfig_that_is_no_yaml_is_refused_as_such(tmp_path):
-    with pytest.raises(ConfigError, match="the kubeconfig cannot be used"):
+    with pytest.raises(ConfigError, match="invalid kubeconfig"):
         connect(Source(kubeconfig=str(saved(tmp_path, "config", b"```yaml\na: b\n```\n"))))

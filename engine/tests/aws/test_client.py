@@ -32,7 +32,7 @@ def test_a_refresh_without_an_answer_fails_and_leaves_the_record_alone(cloud: Cl
     before = cloud.state("it")
     cloud.faults["head_bucket"] = lose_answer
 
-    with pytest.raises(UpdateFailed, match="no readable response"):
+    with pytest.raises(UpdateFailed, match="no valid response"):
         cloud.refresh()
 
     assert cloud.state("it") == before

@@ -38,17 +38,19 @@ def test_importing_and_configuring_the_provider_loads_no_boto3() -> None:
     ("news", "reason"),
     [
         pytest.param({"regoin": "x"}, "did you mean region?", id="misspelt"),
-        pytest.param({"zzz": "x"}, "known are", id="unknown"),
+        pytest.param({"zzz": "x"}, "supported settings:", id="unknown"),
         pytest.param(
             {"httpProxy": "x"}, "aws:httpProxy is not supported by the embedded engine", id="unsupported"
         ),
         pytest.param({"insecure": "maybe"}, "it must be true or false", id="flag"),
-        pytest.param({"maxRetries": "-1"}, "at least 0", id="number"),
-        pytest.param({"endpoints": '[{"lambda": "http://x"}]'}, "aws:endpoints has lambda", id="service"),
-        pytest.param({"endpoints": '{"s3": "http://x"}'}, "a list of objects", id="endpoints"),
-        pytest.param({"assumeRoles": '[{"sessionName": "x"}]'}, "must have a role", id="role"),
-        pytest.param({"allowedAccountIds": "1"}, "must be a list", id="list"),
-        pytest.param({"defaultTags": "x"}, "must be an object", id="object"),
+        pytest.param({"maxRetries": "-1"}, "non-negative integer", id="number"),
+        pytest.param(
+            {"endpoints": '[{"lambda": "http://x"}]'}, "aws:endpoints contains lambda", id="service"
+        ),
+        pytest.param({"endpoints": '{"s3": "http://x"}'}, "a JSON list of objects", id="endpoints"),
+        pytest.param({"assumeRoles": '[{"sessionName": "x"}]'}, "must specify a role", id="role"),
+        pytest.param({"allowedAccountIds": "1"}, "must be a JSON list", id="list"),
+        pytest.param({"defaultTags": "x"}, "must be a JSON object", id="object"),
     ],
 )
 def test_wrong_configuration_is_refused_in_words_that_name_it(news: dict[str, Any], reason: str) -> None:

@@ -81,7 +81,7 @@ def test_an_interrupted_create_with_a_generated_name_is_adopted(cloud: Cloud) ->
         raise ReadTimeoutError(endpoint_url="http://s3")
 
     cloud.faults["create_bucket"] = lose_answer
-    with pytest.raises(UpdateFailed, match="no readable response"):
+    with pytest.raises(UpdateFailed, match="no valid response"):
         cloud.up(bucket())
     lost = cloud.call("s3", "list_buckets")["Buckets"][0]["Name"]
 

@@ -7,7 +7,7 @@ from engine.tests.aws.cloud import Cloud, Resource
 def test_a_queue_of_others_is_not_taken_over(cloud: Cloud) -> None:
     cloud.call("sqs", "create_queue", QueueName="it")
 
-    with pytest.raises(UpdateFailed, match="the queue it exists already"):
+    with pytest.raises(UpdateFailed, match="the queue it already exists"):
         cloud.up(lambda: Resource("aws:sqs/queue:Queue", "it", {"name": "it"}))
 
 

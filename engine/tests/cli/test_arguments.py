@@ -84,7 +84,7 @@ def test_wrong_words_are_code_2_with_the_way_to_help(shop: Shop) -> None:
     [
         (("up", "--yess"), "unrecognized arguments: --yess; did you mean --yes?\nusage: python -m engine up"),
         (("stack", "ls", "extra"), "unrecognized arguments: extra\nusage: python -m engine stack ls"),
-        (("up", "--parallel", "0"), "argument -p/--parallel: '0' is not a whole number of at least 1"),
+        (("up", "--parallel", "0"), "argument -p/--parallel: '0' is not a positive integer"),
         (
             ("up", "--lock-timeout", "soon"),
             "argument --lock-timeout: 'soon' is not a duration such as 90, 1.5s, 2m30s or 1h",

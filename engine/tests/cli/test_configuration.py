@@ -39,7 +39,7 @@ def test_values_with_a_secret_inside_are_secret_as_a_whole() -> None:
         ({"a": {"type": "array"}}, {"shop:a": {"x": 1}}, "must be of type 'array'"),
         ({"a": {"type": "integer"}}, {"shop:a": True}, "must be of type 'integer'"),
         ({"a": {"type": "string", "secret": True}}, {"shop:a": "x"}, "must be encrypted"),
-        ({"a": {"type": "text"}}, {"shop:a": "x"}, "allowed are string"),
+        ({"a": {"type": "text"}}, {"shop:a": "x"}, "allowed types: string"),
     ],
 )
 def test_configuration_that_breaks_the_projects_declaration_is_refused(

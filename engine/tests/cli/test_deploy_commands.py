@@ -196,7 +196,7 @@ def test_a_resource_can_be_replaced_by_request(deployed: Shop) -> None:
 
     out = deployed.ok("up", "--yes", "--target-replace", urn, "-c", "size=2")
 
-    assert " +- fake:index:Thing second replace it was asked for" in out
+    assert " +- fake:index:Thing second replace --replace or a taint" in out
     assert deployed.world.names("create") == ["first", "second", "second"]
     assert deployed.world.names("update") == []
 

@@ -77,9 +77,9 @@ def test_objects_are_written_and_secrets_left_out_and_named_without_a_passphrase
 
     assert (ended.code, ended.out) == (0, f"1 manifests in {dev.folder}/out\n")
     assert ended.err == (
-        "left out of dev: Secret ns/token: its data is secret\n"
-        "Secrets are left out. --secret-store replaces them by ExternalSecrets; "
-        "--show-secrets writes them in plain text\n"
+        "omitted from dev: Secret ns/token: its data is secret\n"
+        "Secrets are omitted. Use --secret-store to replace them with ExternalSecrets, or "
+        "--show-secrets to write them in plain text\n"
     )
     files = written(dev.folder / "out")
     assert yaml.safe_load(files["2-configmap_ns_settings.yaml"]) == settings()
@@ -110,7 +110,7 @@ def test_a_folder_with_somebody_elses_kustomization_is_left_alone(dev: Shop) -> 
     ended = dev.run("manifests", "out")
 
     assert ended.code == 1
-    assert "out/kustomization.yaml was not written by this command: give another folder" in ended.err
+    assert "out/kustomization.yaml was not written by this command; choose another folder" in ended.err
     assert list(written(dev.folder / "out")) == ["kustomization.yaml"]
 
 
@@ -171,11 +171,14 @@ def test_stacks_of_another_project_are_written_too(dev: Shop) -> None:
 @pytest.mark.parametrize(
     ("argv", "code", "said"),
     [
-        pytest.param(["out"], 1, "stack 'dev' has no Kubernetes objects to write: the state", id="empty"),
+        pytest.param(["out"], 1, "stack 'dev' has no Kubernetes objects to write: its state", id="empty"),
         pytest.param(["out", "-s", "nope"], 6, "no stack named 'nope' found", id="no-stack"),
-        pytest.param(["out", "--all"], 1, "no stack of the project 'shop' has Kubernetes objects", id="all"),
+        pytest.param(["out", "--all"], 1, "no stack in the project 'shop' has Kubernetes objects", id="all"),
         pytest.param(
-            ["out", "--secret-store", "Vault/x"], 2, "--secret-store is 'Vault/x': give the name", id="store"
+            ["out", "--secret-store", "Vault/x"],
+            2,
+            "invalid --secret-store 'Vault/x': expected the name",
+            id="store",
         ),
         pytest.param([], 2, "the following arguments are required: folder", id="no-folder"),
     ],

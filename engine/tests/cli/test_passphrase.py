@@ -34,4 +34,4 @@ def test_a_mark_in_a_passphrases_file_counts_as_for_pulumi_and_is_told(
     ended = dev.run("config", "set", "--secret", "a", "b", PULUMI_CONFIG_PASSPHRASE_FILE=str(path))
 
     assert ended.code != 0
-    assert f"{path} begins with a byte order mark" in ended.err
+    assert f"{path} starts with a byte order mark" in ended.err

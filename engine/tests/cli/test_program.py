@@ -16,7 +16,7 @@ def test_a_missing_program_is_named(dev: Shop) -> None:
     ended = dev.run("preview")
 
     assert ended.code == 2
-    assert "there is no program at" in ended.err
+    assert "no program found at" in ended.err
 
 
 @pytest.mark.long
@@ -42,7 +42,7 @@ def test_a_program_may_end_itself_early_and_with_a_code_it_has_failed(dev: Shop)
     ended = dev.run("preview")
 
     assert ended.code == 1
-    assert "the program ended itself by sys.exit(3)" in ended.out
+    assert "the program exited with sys.exit(3)" in ended.out
 
 
 @pytest.mark.long

@@ -106,7 +106,7 @@ def test_a_rename_takes_file_and_selection_along(deployed: Shop) -> None:
 def test_a_rename_overwrites_no_other_stacks_file(dev: Shop) -> None:
     dev.write("Pulumi.prd.yaml", "config: {}\n")
 
-    assert "exists already" in dev.run("stack", "rename", "prd").err
+    assert "already exists" in dev.run("stack", "rename", "prd").err
     assert dev.stack_file.exists()
 
 
@@ -143,8 +143,8 @@ def test_a_damaged_state_is_named_with_what_there_is_beside_it(deployed: Shop) -
         assert ended.code == 1
         assert ended.err == (
             "error: stack shop/dev: the state is not valid JSON: Expecting value: line 1 column 1 (char 0) "
-            f"(file file://{path}; the state before the last operation is beside it as .bak, earlier ones "
-            "are in .pulumi/backups/shop/dev)\n"
+            f"(file file://{path}; the state before the last operation is in the .bak file next to it, "
+            "and earlier states are in .pulumi/backups/shop/dev)\n"
         )
     path.with_suffix(".json.bak").rename(path)
     deployed.ok("preview")
@@ -158,7 +158,7 @@ def test_an_import_without_a_deployment_leaves_the_state_alone(deployed: Shop, t
 
     assert (ended.code, ended.err) == (
         1,
-        "error: the file has no deployment; give a file written by `stack export`\n",
+        "error: the file has no deployment; use a file written by `stack export`\n",
     )
     assert deployed.ok("export") == before
 

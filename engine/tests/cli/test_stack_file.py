@@ -27,7 +27,7 @@ def test_another_file_may_be_named(dev: Shop) -> None:
     [
         ("secretsprovider: awskms://key\n", "secrets provider 'awskms://key' is not supported"),
         ("environment: [prod]\n", "`environment` (Pulumi ESC) is not supported"),
-        ("config: [1]\n", "is not a stack's file"),
+        ("config: [1]\n", "is not a stack configuration file"),
         ("config: {\n", "is not valid YAML"),
     ],
 )

@@ -72,7 +72,7 @@ def test_default_providers_can_be_disabled(
 
 @pytest.mark.parametrize(
     ("key", "remedy"),
-    [("pulumi:autonaming", "give resources their names in the program"), ("pulumi:colour", "remove it")],
+    [("pulumi:autonaming", "set resource names explicitly in the program"), ("pulumi:colour", "remove it")],
 )
 def test_keys_of_pulumis_own_that_are_not_served_are_refused(
     engine: Engine, stack: StackRef, world: World, key: str, remedy: str

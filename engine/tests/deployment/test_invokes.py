@@ -129,7 +129,7 @@ def test_a_resource_that_is_read_has_its_options(
 
 
 def test_a_resource_to_be_read_that_is_not_there_is_an_error(engine: Engine, stack: StackRef) -> None:
-    with pytest.raises(UpdateFailed, match="there is no fake:index:Thing with the id 'gone'"):
+    with pytest.raises(UpdateFailed, match="no fake:index:Thing with the id 'gone' exists"):
         engine.up(stack, lambda: Seen("s", "gone"))
 
 

@@ -137,5 +137,5 @@ def test_children_of_a_renamed_component_are_read_under_their_new_name(
 
 
 def test_reading_what_does_not_exist_fails_the_update(engine: Engine, stack: StackRef) -> None:
-    with pytest.raises(UpdateFailed, match="there is no fake:index:Thing with the id 'missing'"):
+    with pytest.raises(UpdateFailed, match="no fake:index:Thing with the id 'missing' exists"):
         engine.up(stack, lambda: Thing("got", Options(id="missing")))

@@ -22,7 +22,7 @@ def test_names_that_an_alias_takes_over_cannot_be_registered_as_well(
 
     engine.up(stack, lambda: Thing("old", size=1))
 
-    with pytest.raises(UpdateFailed, match="::new' takes over what is recorded there, by an alias"):
+    with pytest.raises(UpdateFailed, match="::new' already claims it through an alias"):
         engine.up(stack, program)
 
     assert len(world.resources) == 1

@@ -115,8 +115,8 @@ def test_a_stack_of_the_same_project_may_be_named_in_short(
     ("name", "text"),
     [
         ("organization/infra/gone", "no stack named 'gone' found in project 'infra'"),
-        ("acme/infra/prod", "the organization is 'organization'"),
-        ("a/b/c/d", "is not the name of a stack"),
+        ("acme/infra/prod", "the organization is always 'organization'"),
+        ("a/b/c/d", "is not a valid stack name"),
     ],
 )
 def test_a_stack_that_cannot_be_found_is_named(engine: Engine, stack: StackRef, name: str, text: str) -> None:

@@ -150,7 +150,7 @@ def test_a_target_that_an_untargeted_resource_needs_stays_and_fails(
 ) -> None:
     engine.up(stack, chain(1))
 
-    with pytest.raises(UpdateFailed, match="it was not deleted, because a resource"):
+    with pytest.raises(UpdateFailed, match="not deleted, because an untargeted resource"):
         engine.up(stack, chain(2, first=False), options=Options(targets=(urn("a"),)))
 
     assert sizes(world) == {"a": 1, "b": 1, "c": 1}

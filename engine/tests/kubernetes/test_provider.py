@@ -209,7 +209,7 @@ def test_an_object_made_anew_by_someone_else_is_neither_changed_nor_deleted(real
     client = real._addressing.cluster().client
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     client.delete(f"{path}/settings", {"propagationPolicy": "Background"})
-    with pytest.raises(ProviderError, match="does not exist any more"):
+    with pytest.raises(ProviderError, match="no longer exists"):
         resource.update(config_map(namespace, annotations={"x": "2"}, a="1"))
     client.create(path, config_map(namespace, a="theirs"))
     with pytest.raises(ProviderError, match="was replaced by another object"):

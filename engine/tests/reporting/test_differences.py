@@ -5,11 +5,11 @@ from engine.reporting.differences import reason
 
 def test_the_reasons_of_replacements_are_told_in_words() -> None:
     for key, text in (
-        ("replaceWith", "a resource that its replaceWith names is replaced"),
-        ("deletedWith", "the resource that its deletedWith names is replaced"),
+        ("replaceWith", "a resource in its replaceWith option is being replaced"),
+        ("deletedWith", "the resource in its deletedWith option is being replaced"),
         ("replacementTrigger", "its replacementTrigger changed"),
-        ("provider", "its provider is replaced"),
-        ("id", "it was asked for, by --replace or a taint"),
+        ("provider", "its provider is being replaced"),
+        ("id", "--replace or a taint requested it"),
     ):
         assert reason({"keys": [key]}) == text
     assert reason({"keys": ["name"], "diffs": ["name.first"]}) == "name cannot be changed in place"

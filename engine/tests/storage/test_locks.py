@@ -175,7 +175,7 @@ def test_files_in_the_lock_folder_are_locks_whatever_they_hold(
     folder.mkdir(parents=True)
     (folder / "half.tmp").write_bytes(b"\xff{")
 
-    with pytest.raises(ConcurrentUpdateError, match="its owner is unreadable"):
+    with pytest.raises(ConcurrentUpdateError, match="cannot read the lock owner"):
         engine.up(stack, one())
 
 

@@ -145,7 +145,7 @@ def test_a_folder_can_be_given_as_url_or_path(tmp_path: Path, world: World) -> N
     by_url.up(StackRef("proj", "dev"), one())
 
     assert Engine(FileBackend(folder), {}).stacks("proj") == ["dev"]
-    with pytest.raises(BackendError, match="is not a folder"):
+    with pytest.raises(BackendError, match="is not a directory"):
         FileBackend("s3://bucket")
 
 

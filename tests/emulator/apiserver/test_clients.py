@@ -67,9 +67,9 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
         ("wait --for=condition=Ready ksvc/a", "condition met"),
         ("explain job.spec.template.spec.containers", "env\t"),
         ("explain ksvc.spec.template.spec.containerConcurrency", "<integer>"),
-        ("exec a -- true", "^failed: .*pods/exec is not offered by the local platform"),
+        ("exec a -- true", "^failed: .*the local platform does not support pods/exec"),
         ("auth can-i create pods", "^yes$"),
-        ("get pods --as=somebody", "^failed: .*has no --as"),
+        ("get pods --as=somebody", "^failed: .*does not support impersonation"),
     ]:
         assert re.search(told, said := kubectl(line), re.DOTALL), (line, said)
 

@@ -180,5 +180,5 @@ def test_quantities_are_read_and_kept_as_by_the_real_server():
     kept |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
     assert {text: canonical(text) for text in kept} == kept
     assert [number(text) for text in ("500m", "2", "64Mi", "1G", "1.5")] == [0.5, 2, 64 << 20, 1e9, 1.5]
-    with pytest.raises(ValueError, match="'12 pigs' is no quantity"):
+    with pytest.raises(ValueError, match="invalid quantity '12 pigs'"):
         number("12 pigs")

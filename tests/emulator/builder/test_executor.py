@@ -49,7 +49,7 @@ def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, 
         ("--cache=maybe", "--cache: invalid choice: 'maybe'"),
         ("--cache-ttl=soon", "--cache-ttl: invalid"),
         ("--destination=", "you must provide --context and --destination"),
-        ("--context=git://a", "git://a is no folder"),
+        ("--context=git://a", "git://a is not a folder"),
         ("--dockerfile=nosuch", "error resolving dockerfile path"),
     ],
 )

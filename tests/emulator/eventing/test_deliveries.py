@@ -114,7 +114,7 @@ async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_
     await world.send(f"/{NS}/default", binary() | {"content-type": "text/plain"}, b"7")
     (letter,) = await world.letters()
     assert letter["data_base64"] == "Nw=="
-    assert b64decode(letter["knativeerrordata"]) == b"no answer within 0.05 s"
+    assert b64decode(letter["knativeerrordata"]) == b"no response within 0.05 s"
 
 
 @pytest.mark.parametrize(

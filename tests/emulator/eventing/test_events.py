@@ -47,22 +47,22 @@ def test_a_time_is_passed_on_as_it_was_written(time):
 async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
     listener = await world.takes()
     for headers, body, told in [
-        ({"Content-Type": "application/json"}, "{}", "ce-specversion is missing"),
+        ({"Content-Type": "application/json"}, "{}", "ce-specversion header is missing"),
         ({"ce-specversion": "1.0"}, "", "attribute: 'id'; Missing required attribute: 'source'; Missing"),
         (binary(id=""), "", "'id' must not be None or empty"),
         (binary(specversion="0.3"), "", "'specversion' must be '1.0'"),
         (binary(time="yesterday"), "", "time is 'yesterday'; expected RFC 3339"),
         (binary(time="2024-02-31T00:00:00Z"), "", "expected RFC 3339"),
         (binary(bad_name="x"), "", "'bad_name' should only contain"),
-        (binary(subject="a%0Ab"), "", "subject is no integer, boolean, or text"),
-        (binary(knativebrokerttl="1"), "", "no hops are left"),
-        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "text in UTF-8"),
+        (binary(subject="a%0Ab"), "", "subject must be an integer, a boolean, or a UTF-8 string"),
+        (binary(knativebrokerttl="1"), "", "its TTL has expired"),
+        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "a UTF-8 string"),
         (STRUCTURED, "{", "Expecting property name"),
         (STRUCTURED, "[]", "JSON object"),
-        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "not both"),
+        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "cannot have both"),
         (STRUCTURED, json.dumps(EVENT | {"data_base64": "A"}), "Invalid base64"),
         (STRUCTURED, json.dumps(EVENT | {"data_base64": "!!!!"}), "base64"),
-        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "ext is no integer"),
+        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "ext must be an integer"),
         *((BATCH, json.dumps(one), "an array of at most 1000") for one in (EVENT, {}, [EVENT] * 1001)),
         (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "'id' must not be None or empty"),
     ]:

@@ -37,7 +37,11 @@ async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
 @pytest.mark.parametrize(
     ("spec", "says", "why"),
     [
-        ({"filters": [{"nosuch": {}}]}, "SubscriptionReady: False FilterNotSupported", "nosuch is no filter"),
+        (
+            {"filters": [{"nosuch": {}}]},
+            "SubscriptionReady: False FilterNotSupported",
+            "unknown filter nosuch",
+        ),
         ({"delivery": {"timeout": "1s"}}, "SubscriptionReady: False InvalidDelivery", "ISO 8601"),
         ({"delivery": {"deadLetterSink": {"uri": "no"}}}, "DeadLetterSinkResolved: False", "uri is 'no'"),
     ],

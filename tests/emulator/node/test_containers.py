@@ -218,4 +218,4 @@ async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(wor
         pod = world.run(container, metadata={"labels": {"serving.knative.dev/revision": "hello-00001"}})
         told = json.loads(await pod.first_line())
     assert told["level"] == "warning"
-    assert f"would close the connection to 127.0.0.1:{closed[1]}:" in told["message"]
+    assert f"would block the connection to 127.0.0.1:{closed[1]}:" in told["message"]

@@ -64,7 +64,7 @@ def test_bodies_without_a_signature_are_taken(ask, body, headers, encoding):
     [
         *((one, STREAM, "IncompleteBody") for one in BROKEN_CHUNKS),
         pytest.param(b"1" * (1 << 20), STREAM, "IncompleteBody", id="a line without an end"),
-        (CHUNKS % b"", STREAM | {"x-amz-decoded-content-length": "10"}, "10 bytes were announced, 9 arrived"),
+        (CHUNKS % b"", STREAM | {"x-amz-decoded-content-length": "10"}, "10 bytes, but received 9"),
         (BODY, {"x-amz-content-sha256": "0" * 64}, "XAmzContentSHA256Mismatch"),
         *((BODY, {"Authorization": one}, "Version 4") for one in ("AWS a:b", "AWS4-HMAC-SHA256 x", "")),
     ],
@@ -80,7 +80,7 @@ def test_a_wrong_upload_is_refused_and_leaves_nothing(ask, body, headers, told):
         (404, "<Resource>/code/none</Resource>", "GET", "/code/none"),
         (404, "<Code>NoSuchKey</Code>", "GET", "/code/../../a /code/%2e%2e/a /code//a /code/%00"),
         (400, "InvalidBucketName", "GET", "/../code /%2e%2e/x /.meta/code /.tmp/x"),
-        (400, "no bucket name", "PUT", f"/ab /AAA /-ab /ab- /a..b /a_b /{'a' * 64}"),
+        (400, "invalid bucket name", "PUT", f"/ab /AAA /-ab /ab- /a..b /a_b /{'a' * 64}"),
         (400, "KeyTooLong", "GET", f"/code/{'a/' * 512}a /code/{'%C3%A9/' * 400} /code/x/{'y' * 256}"),
         (400, "InvalidObjectName", "GET", "/code/%80"),
         (400, "InvalidArgument", "GET", "/code?max-keys=-1 /code?list-type=2&continuation-token=!"),
@@ -116,9 +116,9 @@ def test_a_signature_holds_for_its_keys_its_path_and_its_time(store, ask):
         (b"SignatureDoesNotMatch", ask(presigned(secret="nope"))),
         (b"InvalidAccessKeyId", ask(presigned(access="nobody"))),
         (b"has expired", ask(presigned(0))),
-        (b"allowed are 604800 seconds", ask(presigned(604801))),
+        (b"the maximum is 604800 seconds", ask(presigned(604801))),
         (b"RequestTimeTooSkewed", ask("PUT /code/a", BODY, old)),
-        (b"date or expiry cannot be read", ask("PUT /code/a", BODY, old | {"x-amz-date": "today"})),
+        (b"s date or expiry", ask("PUT /code/a", BODY, old | {"x-amz-date": "today"})),
     ]:
         assert (answer[0], told in answer[1]) == (403, True), told
 

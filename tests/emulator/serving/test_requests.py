@@ -49,7 +49,7 @@ async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_wha
         ({"method": "HEAD"}, {"code": 200}),
         ({"host": "fn.lambda.svc.cluster.local"}, {"host": "fn.lambda.svc.cluster.local"}),
         ({"host": "fn-00001.lambda.localhost:8080"}, {"code": 200}),
-        ({"host": "no.lambda"}, {"code": 404, "message": "no Service with traffic has the host 'no.lambda'"}),
+        ({"host": "no.lambda"}, {"code": 404, "message": "no routable Service has the host 'no.lambda'"}),
     ]:
         assert (await fn.send(**request)).items() >= seen.items()
     with fn.closed("held"):
@@ -76,7 +76,7 @@ async def test_a_function_that_crashes_gives_502_and_further_requests_wait_for_i
     await fn.deploy(scale={"window": "1h", "max-scale": "1"})
     answers = [await fn.send("/crash") for _ in range(3)] + await asyncio.gather(fn.send(), fn.send())
     assert [one["code"] for one in answers] == [502, 502, 502, 200, 200]
-    assert "broke off" in answers[0]["message"]
+    assert "closed the connection" in answers[0]["message"]
 
 
 async def test_an_answer_that_is_cut_off_is_not_passed_off_as_whole_and_its_pod_is_avoided(fn):
@@ -106,7 +106,7 @@ async def test_an_idle_function_scales_to_zero_and_requests_wait_for_its_start_u
         waiting, refused = await fn.begin(20, "/"), await fn.send()
     answers = await asyncio.gather(*waiting)
     assert refused["code"] == 503
-    assert refused["message"] == "20 requests wait for this revision; try again later"
+    assert refused["message"] == "20 requests are already queued for this revision; try again later"
     assert len({one["pid"] for one in answers}) == 1
 
 

@@ -31,7 +31,7 @@ def test_a_refusal_names_who_refused(provider, server, message, is_about_the_acc
 
     text = str(refused.value)
     assert message in text
-    assert ("the account lacks the permission" in text) is is_about_the_account
+    assert ("permission denied" in text) is is_about_the_account
 
 
 def test_an_existing_object_is_not_taken_over(provider, server):

@@ -84,9 +84,13 @@ def test_only_another_cluster_replaces_everything(provider, old, new, replaces):
         pytest.param(
             {"renderYamlToDirectory": "out", "context": "c"}, "cannot be combined", id="render, to a cluster"
         ),
-        pytest.param({"alwaysRender": "true"}, "needs renderYamlToDirectory", id="render always, to nowhere"),
         pytest.param(
-            {"strictMode": "true", "kubeconfig": "k"}, "strict mode needs the provider's context", id="strict"
+            {"alwaysRender": "true"}, "requires renderYamlToDirectory", id="render always, to nowhere"
+        ),
+        pytest.param(
+            {"strictMode": "true", "kubeconfig": "k"},
+            "strict mode requires the provider's context",
+            id="strict",
         ),
         pytest.param(
             {"enableServerSideApply": "false"},
@@ -150,7 +154,7 @@ def test_kinds_that_nobody_knows_are_refused_where_the_configuration_says_so(ser
 
     (failure,) = strict.check(urn=urn, olds={}, news=news, random_seed=b"").failures
 
-    assert "does not know the kind Zone of example.com/v1" in failure.reason
+    assert "does not serve the kind Zone of example.com/v1" in failure.reason
 
 
 @pytest.mark.parametrize(

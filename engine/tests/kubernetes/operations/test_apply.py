@@ -213,7 +213,7 @@ def test_an_update_without_an_answer_may_have_taken_effect(provider, server):
     )
     old = inputs(a="1")
 
-    with pytest.raises(OutcomeUnknown, match="cannot update ConfigMap default/settings: no answer"):
+    with pytest.raises(OutcomeUnknown, match="cannot update ConfigMap default/settings: no response"):
         update(provider, old, inputs(a="2"), outputs(old, ours()))
     over.set()
 

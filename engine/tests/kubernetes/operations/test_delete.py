@@ -182,7 +182,7 @@ def test_a_delete_that_hangs_names_the_finalizers(provider, server):
         Answer(stream=_ended()) if request.query.get("watch") else Answer(200, lingering)
     )
 
-    with pytest.raises(ProviderError, match=r"not gone after 1 s.*example\.com/guard"):
+    with pytest.raises(ProviderError, match=r"still exists after 1 s.*example\.com/guard"):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")), timeout=1)
 
 

@@ -155,7 +155,7 @@ def test_objects_that_no_manifest_can_hold_are_named_in_file_and_answer(raw, rea
     exported = export({"resources": [raw, resource(made(name="two"), 1)]}, stack="dev")
 
     assert exported.left_out == (reason,)
-    assert f"# Not here: {reason}\n" in exported.files[KUSTOMIZATION]
+    assert f"# Omitted: {reason}\n" in exported.files[KUSTOMIZATION]
     assert list(exported.files) == ["2-configmap_ns_two.yaml", KUSTOMIZATION]
 
 
@@ -188,7 +188,7 @@ def test_secrets_are_written_where_that_was_asked_for():
 
 
 def test_objects_of_the_same_name_in_two_clusters_are_refused():
-    with pytest.raises(ExportRefused, match="dev has /namespaces/ns/ConfigMap/one twice"):
+    with pytest.raises(ExportRefused, match="dev contains /namespaces/ns/ConfigMap/one twice"):
         export(recorded(made(), made()), stack="dev")
 
 

@@ -38,5 +38,5 @@ def test_kustomize_without_its_program_is_refused_with_the_remedy(up, cluster, m
 
         Directory("app", directory=str(tmp_path))
 
-    with pytest.raises(UpdateFailed, match="need the program kustomize or kubectl"):
+    with pytest.raises(UpdateFailed, match="require kustomize or kubectl"):
         up(program)

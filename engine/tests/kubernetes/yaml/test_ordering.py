@@ -68,7 +68,7 @@ def test_an_annotation_names_further_objects():
         pytest.param([an_object("a", waits_for="b")], "not a reference", id="malformed"),
         pytest.param(
             [an_object("a", waits_for="/ConfigMap/b"), an_object("b", waits_for="/ConfigMap/a")],
-            "depend on each other",
+            "a dependency cycle",
             id="a circle",
         ),
     ],
