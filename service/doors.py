@@ -1,14 +1,13 @@
 """The list of doors: each route of the platform's programs, with its ports and what it wants.
 
 Routes take their checks from this list (`service/routing.py`). One that is not on it does not start, so
-nobody opens a door without saying for whom. `make doors` writes the list into docs/security.md.
+nobody opens a door without saying for whom. `make docs` generates docs/reference/routes.md from it.
 """
 
 import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import IntEnum
-from itertools import groupby
 from pathlib import Path
 from typing import Final
 
@@ -28,15 +27,15 @@ class Port(IntEnum):
     """For the Broker alone, also where a gateway shares the first one."""
 
 
-NOTHING: Final = "nothing"
-BROKER: Final = "nothing, as the Broker cannot sign"
+NOTHING: Final = "none"
+BROKER: Final = "none (the Broker cannot sign requests)"
 """The port has to keep others out. A token with a name counts."""
-SENDER: Final = "a signature, or the right for the event"
+SENDER: Final = "a signature, or a token with the permission that the event requires"
 """See `service.authorization`: most events need `deploy`."""
-SECRET: Final = "a secret of the run"  # noqa: S105 - a kind of secret
+SECRET: Final = "a checkpoint token or callback ID of the run"  # noqa: S105 - a kind of secret
 """A checkpoint token, or the id of a callback."""
 
-NEIGHBOUR: Final = "a function of the same third party"
+NEIGHBOUR: Final = "the caller is a function of the same tenant"
 """Its pod has to have the connection `functions`."""
 
 _ANYWHERE: Final = (Port.HTTP, Port.HTTPS)
@@ -248,42 +247,86 @@ PROGRAMS: Final[Mapping[str, Iterable[Door]]] = {
     "consumer": CONSUMER,
 }
 
+_HEADINGS: Final = {
+    "service": "Control plane",
+    "dead letters": "Dead-letter service",
+    "consumer": "RabbitMQ consumer",
+}
 _BEGIN: Final = "<!-- written by `make doors` -->\n"
 _END: Final = "<!-- end -->\n"
+_TITLE: Final = "# HTTP routes and required permissions\n"
+_INTRODUCTION: Final = f"""\
+<!-- Generated from service/doors.py by `make docs`. Do not edit. -->
+
+This page lists every HTTP route of the platform's servers, its ports, and the authorization that it requires.
+The servers enforce this same table. A server does not start if it has a route that the table omits.
+
+## Ports
+
+| Port | Purpose |
+|---|---|
+| {Port.HTTP:d} | HTTP. For the Broker, and for gateways if TLS is not configured. |
+| {Port.HTTPS:d} | HTTPS. For gateways, and therefore for every client that a gateway admits. |
+| {Port.FUNCTIONS:d} | Requests from functions. Control plane only. |
+| {Port.BROKER:d} | Deliveries from the Broker. Control plane only. Never route a gateway to it. |
+
+## Authorization
+
+- `read`, `operate`, `deploy` and `approve` are permissions. Send a token that has the permission in the
+  header `Authorization: Bearer <token>`.
+- "Token or session" means that the route also accepts a console session or an identity provider's token.
+  With these credentials, requests other than GET must come from a console page.
+- The Broker cannot sign its requests, so its routes require no credentials. Network policies must keep other
+  clients away from those ports.
+- Most events require the `deploy` permission. This also applies to an event that the console sends.
+- A function needs the `functions` connection to invoke another function of its tenant.
+- The `/console` routes exist only if the console is enabled.
+- The RabbitMQ consumer takes the place of the Broker. Any client that can reach it can publish events.
+"""
 
 
-def written(page: str) -> str:
-    """Return a page of the docs with the list as it is now."""
-    before, _, rest = page.partition(_BEGIN)
-    return f"{before}{_BEGIN}{table()}{_END}{rest.partition(_END)[2]}"
+def render_page() -> str:
+    """Return the reference page in Markdown."""
+    return f"{_TITLE}\n{_INTRODUCTION}\n{_render_tables()}"
 
 
-def table() -> str:
-    """Return the list in Markdown: a row for doors of the same ports that want the same."""
-    rows = ["| program | port | wants | doors |\n|---|---|---|---|\n"]
+def _render_tables() -> str:
+    """Return one table per server, with one row per path."""
+    sections = []
     for program, doors in PROGRAMS.items():
-        for (ports, wants), group in groupby(doors, lambda door: (_ports(door), _wants(door))):
-            rows.append(f"| {program} | {ports} | {wants} | {_names(group)} |\n")
-    return "".join(rows)
+        methods: dict[tuple[str, str, str], list[str]] = {}
+        for door in doors:
+            methods.setdefault((door.path, _format_ports(door), _format_requirement(door)), []).append(
+                door.method
+            )
+        rows = [
+            f"| {', '.join(names)} | `{path}` | {ports} | {requirement} |\n"
+            for (path, ports, requirement), names in methods.items()
+        ]
+        header = "| Method | Path | Ports | Required authorization |\n|---|---|---|---|\n"
+        sections.append(f"## {_HEADINGS[program]} routes\n\n{header}{''.join(rows)}")
+    return "\n".join(sections)
 
 
-def _ports(door: Door) -> str:
+def _format_ports(door: Door) -> str:
     return ", ".join(str(int(port)) for port in sorted(door.ports))
 
 
-def _wants(door: Door) -> str:
-    wants = f"`{door.wants}`" if door.wants in RIGHTS else door.wants
-    return f"{wants}; a session is enough" if door.in_browsers else wants
+def _format_requirement(door: Door) -> str:
+    requirement = f"`{door.wants}`" if door.wants in RIGHTS else door.wants
+    return f"{requirement} (token or session)" if door.in_browsers else requirement
 
 
-def _names(doors: Iterable[Door]) -> str:
-    """Return the doors as text, those of one path together."""
-    methods: dict[str, list[str]] = {}
-    for door in doors:
-        methods.setdefault(door.path, []).append(door.method)
-    return ", ".join(f"`{', '.join(each)} {path}`" for path, each in methods.items())
+def write_page(path: Path) -> None:
+    """Write the reference page to a file. If the file has the markers, replace only the text between them."""
+    before, marker, rest = (path.read_text() if path.exists() else "").partition(_BEGIN)
+    if marker:
+        path.write_text(f"{before}{_BEGIN}{_render_tables()}{_END}{rest.partition(_END)[2]}")
+    elif not before or before.startswith(_TITLE):
+        path.write_text(render_page())
+    else:
+        sys.exit(f"cannot write {path}: it is not the route reference; specify that page or a new file")
 
 
 if __name__ == "__main__":
-    _PAGE = Path(sys.argv[1])
-    _PAGE.write_text(written(_PAGE.read_text()))
+    write_page(Path(sys.argv[1]))

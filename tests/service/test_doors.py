@@ -6,7 +6,6 @@ import re
 import time
 from dataclasses import replace
 from itertools import product
-from pathlib import Path
 
 import pytest
 
@@ -18,13 +17,12 @@ from service import doors
 from service.routing import Endpoint, UnlistedDoor, routes
 from service.sessions import COOKIE
 from tests.automation.tables import cases
+from tests.docs.generate import routes as route_reference
 from tests.service import clients, messages
 from tests.service.clients import Client
 from tests.service.console_world import OWN, browser_of, sign_in
 from tests.service.messages import NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_world import LINES, bearer
-
-SECURITY = Path(__file__).parents[2] / "docs" / "security.md"
 
 WANTED = {
     "nothing": """
@@ -281,7 +279,7 @@ async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issue
 
 async def test_each_port_has_its_own_doors(world):
     names = names_of(door for door in doors.SERVICE if door.method != "HEAD")
-    elsewhere = "on this port|functions call others here, and nothing else"
+    elsewhere = "on this port|this port serves only invocations between functions"
     token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
     for port, wanted in {
@@ -406,13 +404,35 @@ async def test_doors_of_the_dead_letter_service(signing, program):
 
 
 @cases(
-    ("/secrets", "is not on the list of doors; add it to "),
-    ("/functions", "wants something, and no `admit` checks it"),
+    ("/secrets", "is not in the route table; add it to "),
+    ("/functions", "requires authorization, but no `admit` function checks it"),
 )
 def test_a_route_that_is_not_on_the_list_or_not_checked_does_not_start(path, why):
     with pytest.raises(UnlistedDoor, match=f"^GET {path} {why}"):
         routes(doors.SERVICE, [Endpoint("GET", path, None)])
 
 
-def test_the_docs_have_the_list_that_make_doors_writes():
-    assert doors.written(SECURITY.read_text()) == SECURITY.read_text()
+def test_route_reference_is_current():
+    assert route_reference.PAGE.read_text() == route_reference.render(), "run `make docs`"
+
+
+def test_route_reference_is_written_to_a_new_or_outdated_page(tmp_path):
+    page = tmp_path / "routes.md"
+    doors.write_page(page)
+    assert page.read_text() == doors.render_page()
+
+    page.write_text(page.read_text().replace("/whoami", "/removed"))
+    doors.write_page(page)
+    assert page.read_text() == doors.render_page()
+
+
+def test_route_reference_does_not_overwrite_other_text(tmp_path):
+    page = tmp_path / "security.md"
+    page.write_text("# Security\n<!-- written by `make doors` -->\nold\n<!-- end -->\nafter\n")
+    doors.write_page(page)
+    assert re.fullmatch(r"# Security\n.*\| GET \| `/whoami` .*<!-- end -->\nafter\n", page.read_text(), re.S)
+
+    page.write_text("# Security\n")
+    with pytest.raises(SystemExit, match="it is not the route reference"):
+        doors.write_page(page)
+    assert page.read_text() == "# Security\n"

@@ -1,0 +1,12 @@
+"""Generates the reference page of HTTP routes from the route table that the servers enforce."""
+
+from pathlib import Path
+
+from service import doors
+
+PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "routes.md"
+
+
+def render() -> str:
+    """Return the page in Markdown."""
+    return doors.render_page()
