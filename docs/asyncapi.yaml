@@ -197,7 +197,7 @@ components:
   messages:
     network.notifi.lambda.build.start-v0:
       name: network.notifi.lambda.build.start
-      title: Build a function; what is taken where no dataschema is named
+      title: Build a function (the default schema if the event has no dataschema)
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -215,7 +215,7 @@ components:
           $ref: ../automation/schemas/network.notifi.lambda.build.start/v1.0.json
     network.notifi.lambda.build.start-v2.0:
       name: network.notifi.lambda.build.start
-      title: Build a function, of an organization and with a priority
+      title: Build a function, with an organization and a priority
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -242,7 +242,7 @@ components:
           $ref: ../automation/schemas/network.notifi.lambda.build.failed/v1.0.json
     network.notifi.lambda.job.start:
       name: network.notifi.lambda.job.start
-      title: A function's run as a Job
+      title: Run a function as a Job
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -251,7 +251,7 @@ components:
           $ref: ../automation/schemas/network.notifi.lambda.job.start/v1.0.json
     network.notifi.lambda.parser.start:
       name: network.notifi.lambda.parser.start
-      title: Run a function; the data is what the handler gets
+      title: Invoke a function with the event's data
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -260,7 +260,7 @@ components:
           $ref: ../automation/schemas/network.notifi.lambda.parser.start/v1.0.json
     network.notifi.lambda.parser.complete:
       name: network.notifi.lambda.parser.complete
-      title: A function has run
+      title: An invocation has finished
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -269,7 +269,7 @@ components:
           $ref: ../automation/schemas/network.notifi.lambda.parser.complete/v1.0.json
     network.notifi.lambda.service.delete:
       name: network.notifi.lambda.service.delete
-      title: Take a function away
+      title: Delete a function
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -287,7 +287,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.command.function.deploy/v1.0.json
     io.knative.lambda.command.function.promote:
       name: io.knative.lambda.command.function.promote
-      title: Give a function's newest revision more of the traffic, or all of it
+      title: Give a function's latest revision more traffic
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -296,7 +296,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.command.function.promote/v1.0.json
     io.knative.lambda.command.function.rollback:
       name: io.knative.lambda.command.function.rollback
-      title: Run an earlier deployment of a function again
+      title: Roll back a function to an earlier revision
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -323,7 +323,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.command.service.update/v1.0.json
     io.knative.lambda.command.service.delete:
       name: io.knative.lambda.command.service.delete
-      title: Take a function away
+      title: Delete a function
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -341,7 +341,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.command.build.start/v1.0.json
     io.knative.lambda.command.build.retry:
       name: io.knative.lambda.command.build.retry
-      title: Build a function again
+      title: Repeat the latest build of a function
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -350,7 +350,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.command.build.retry/v1.0.json
     io.knative.lambda.command.build.cancel:
       name: io.knative.lambda.command.build.cancel
-      title: Give up the build that is under way
+      title: Cancel the running build
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -359,7 +359,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.command.build.cancel/v1.0.json
     io.knative.lambda.invoke.sync:
       name: io.knative.lambda.invoke.sync
-      title: Call a function and wait for its answer
+      title: Invoke a function and wait for its response
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -368,7 +368,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.invoke.sync/v1.0.json
     io.knative.lambda.invoke.async:
       name: io.knative.lambda.invoke.async
-      title: Call a function
+      title: Invoke a function asynchronously
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -377,7 +377,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.invoke.async/v1.0.json
     io.knative.lambda.invoke.scheduled:
       name: io.knative.lambda.invoke.scheduled
-      title: Call a function at its time
+      title: Invoke a function at a scheduled time
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -386,7 +386,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.invoke.scheduled/v1.0.json
     io.knative.lambda.invoke.retry:
       name: io.knative.lambda.invoke.retry
-      title: Call a function again, from the dead letters
+      title: Retry an invocation from the dead-letter queue
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -395,7 +395,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.invoke.retry/v1.0.json
     dev.knative.sources.ping:
       name: dev.knative.sources.ping
-      title: Run a function by its schedule
+      title: Invoke a function on its schedule
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -404,7 +404,7 @@ components:
           $ref: ../automation/schemas/dev.knative.sources.ping/v1.0.json
     io.knative.lambda.response.success:
       name: io.knative.lambda.response.success
-      title: A function has answered
+      title: An invocation succeeded
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -413,7 +413,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.response.success/v1.0.json
     io.knative.lambda.response.error:
       name: io.knative.lambda.response.error
-      title: A function has failed
+      title: An invocation failed
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -422,7 +422,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.response.error/v1.0.json
     io.knative.lambda.response.timeout:
       name: io.knative.lambda.response.timeout
-      title: A function took too long
+      title: An invocation timed out
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -449,7 +449,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.lifecycle.build.failed/v1.0.json
     io.knative.lambda.lifecycle.build.timeout:
       name: io.knative.lambda.lifecycle.build.timeout
-      title: A build took too long
+      title: A build timed out
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -467,7 +467,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.lifecycle.build.started/v1.0.json
     io.knative.lambda.lifecycle.build.progressing:
       name: io.knative.lambda.lifecycle.build.progressing
-      title: A build goes on
+      title: A build is in progress
       summary: Reserved. The platform neither accepts nor sends this type. See the build log instead.
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
@@ -477,7 +477,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.lifecycle.build.progressing/v1.0.json
     io.knative.lambda.lifecycle.build.cancelled:
       name: io.knative.lambda.lifecycle.build.cancelled
-      title: A build was given up
+      title: A build was cancelled
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -531,7 +531,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.lifecycle.function.degraded/v1.0.json
     io.knative.lambda.lifecycle.function.drifted:
       name: io.knative.lambda.lifecycle.function.drifted
-      title: Objects of a function are not as they were applied
+      title: A function's objects have drifted
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -540,7 +540,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.lifecycle.function.drifted/v1.0.json
     io.knative.lambda.lifecycle.function.restored:
       name: io.knative.lambda.lifecycle.function.restored
-      title: What had drifted is as it was applied again
+      title: A function's drifted objects were restored
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -595,7 +595,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.lifecycle.service.scaled/v1.0.json
     io.knative.lambda.notification.alert.critical:
       name: io.knative.lambda.notification.alert.critical
-      title: Somebody has to act now
+      title: Critical alert that requires immediate action
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -604,7 +604,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.notification.alert.critical/v1.0.json
     io.knative.lambda.notification.alert.warning:
       name: io.knative.lambda.notification.alert.warning
-      title: Somebody should look
+      title: Warning that requires attention
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -613,7 +613,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.notification.alert.warning/v1.0.json
     io.knative.lambda.notification.alert.info:
       name: io.knative.lambda.notification.alert.info
-      title: Something to know
+      title: Informational alert
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:
@@ -622,7 +622,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.notification.alert.info/v1.0.json
     io.knative.lambda.notification.audit.access:
       name: io.knative.lambda.notification.audit.access
-      title: Somebody has read or tried to
+      title: Audit record of a read request
       summary: Reserved. The platform neither accepts nor sends this type. See the control plane's log instead.
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
@@ -632,7 +632,7 @@ components:
           $ref: ../automation/schemas/io.knative.lambda.notification.audit.access/v1.0.json
     io.knative.lambda.notification.audit.change:
       name: io.knative.lambda.notification.audit.change
-      title: Somebody has changed something
+      title: Audit record of a change
       traits:
       - $ref: '#/components/messageTraits/cloudEvent'
       payload:

@@ -197,7 +197,7 @@ class _Parser:
             if len(types) == len(arguments):
                 return _applied(function.run, types, function.zero, *arguments, explicit=True)
         there = f"; available functions: {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
-        raise InvalidExpression(f"unknown function {name} with {len(arguments)} arguments{there}")
+        raise InvalidExpression(f"unknown function {name} with {len(arguments)} argument(s){there}")
 
     def _list(self, *, may_be_empty: bool) -> list[Expression]:
         self._taken("(")

@@ -93,7 +93,7 @@ def requests_and_limits(resources: Fields) -> dict[str, Any]:
     for what, size in (("cpu", cores), ("memory", octets)):
         least, most = found[f"{what}_request"], found[f"{what}_limit"]
         if least and most and size(least) > size(most):
-            resources.note(f"spec.resources.requests.{what}", f"{least} exceeds the limit {most}")
+            resources.note(f"spec.resources.requests.{what}", f"{least} is greater than the limit {most}")
     limit = found["memory_limit"]
     if limit and octets(limit) < _LEAST_MEMORY:
         problem = f"{limit} is only {octets(limit)} bytes; add a unit, such as 512Mi"
@@ -280,7 +280,7 @@ def scale(scaling: Fields) -> dict[str, Any]:
     }
     least, most = found["min_scale"], found["max_scale"] or FunctionArgs.max_scale
     if least is not None and least > most:
-        scaling.note("spec.scaling.minReplicas", f"{least} exceeds maxReplicas {most}")
+        scaling.note("spec.scaling.minReplicas", f"{least} is greater than maxReplicas {most}")
     return found
 
 

@@ -97,15 +97,15 @@ class BuildQueue:
     def refusal(self, third_party_id: str) -> str | None:
         """Return the reason why the queue takes no further build of a third party; None if it does."""
         own, everybody = self.waiting[third_party_id], self.waiting.total()
-        counts = f"{self.running.total()} {self.what} running (limit {self.limits.running})"
+        counts = f"running {self.what}: {self.running.total()} (limit {self.limits.running})"
         if not _below(own, self.limits.third_party_waiting):
             whose = (
-                f"tenant {third_party_id} has {own} {self.what} queued (limit "
+                f"queued {self.what} of tenant {third_party_id}: {own} (limit "
                 f"{self.limits.third_party_waiting})"
             )
             return f"the queue is full: {whose}; {counts}; retry later"
         if not _below(everybody, self.limits.waiting):
-            allowed = f"{everybody} {self.what} queued (limit {self.limits.waiting})"
+            allowed = f"queued {self.what}: {everybody} (limit {self.limits.waiting})"
             return f"the queue is full: {allowed}; {counts}; retry later"
         return None
 

@@ -398,7 +398,7 @@ class PendingApproval:
     @property
     def replaced_note(self) -> str:
         """What the sender of an event should know that takes its place."""
-        who = f" of {self.by}" if self.by else ""
+        who = f" by {self.by}" if self.by else ""
         return (
             f"this supersedes a change{who} that was pending approval ({self.plan_id}); resubmit that "
             "change if it is still needed"

@@ -294,7 +294,7 @@ def acknowledged(kind: str) -> Reply:
 
 def taken(meta: EventMeta, takers: Sequence[str]) -> Reply:
     """Answer an event that goes into the Broker; `takers` are those functions that its sender may know."""
-    named = " and ".join(filter(None, (", ".join(takers[:-1]), *takers[-1:]))) or "functions"
+    named = " and ".join(filter(None, (", ".join(takers[:-1]), *takers[-1:]))) or "its subscribers"
     if meta.dry_run:
         fields: dict[str, object] = {"takers": list(takers), "changes": {}, "steps": []}
         message, public = (

@@ -78,7 +78,7 @@ class MemoryStore(Fake):
         key = source.key.rstrip("/")
         data = self.objects.get((source.bucket, key))
         if data is None:
-            raise SourceNotFound(f"there is no code at s3://{source.bucket}/{source.key}")
+            raise SourceNotFound(f"no code found at s3://{source.bucket}/{source.key}")
         return {object_name(source.key): Member(size=len(data), place=key)}
 
 

@@ -131,7 +131,7 @@ async def test_events_of_one_id_and_other_content_are_no_repetition(other, queue
 async def test_a_third_party_with_all_its_threads_and_places_is_refused_and_holds_up_nobody_else(queues):
     loud = await queues.put(*functions(10), running=4)
     assert (queues.stats.active, queues.stats.queue_depth) == (4, 6)
-    with refused("10 events of tp1 are waiting", Saturated) as error:
+    with refused("10 events of tp1 are queued", Saturated) as error:
         await queues.submit(A)
     quiet = await queues.put(of("p", A, "tp2"), running=1)
     assert (error.value.retry_after, queues.stats.active, queues.stats.queue_depth) == (5, 5, 6)
@@ -141,7 +141,7 @@ async def test_a_third_party_with_all_its_threads_and_places_is_refused_and_hold
 
 async def test_repetitions_take_no_place_and_have_a_limit_of_their_own(queues):
     answers = await queues.put(A, running=1) + await queues.put(*[again(A)] * 100)
-    with refused("100 repeated events of tp1 are waiting", Saturated):
+    with refused("100 repeated events of tp1 are queued", Saturated):
         await queues.submit(A)
     answers += await queues.put(*functions(9))
     assert (await queues.told(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]

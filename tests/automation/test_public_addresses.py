@@ -113,7 +113,7 @@ async def test_a_missing_certificate_is_reported_and_fails_no_rollout(minutes, s
     assert listed == status_of(described).as_json()
     (pending,) = listed["conditions"]
     assert (listed["state"], pending["level"], pending["remedies"][0]["command"]) == (state, level, command)
-    assert pending["line"] == f"its public address waits for its certificate: {SELF_CHECK}"
+    assert pending["line"] == f"the public address is waiting for its certificate: {SELF_CHECK}"
     assert (described["phase"], outcome(described, 1)) == ("ready", None)
 
 
@@ -145,7 +145,7 @@ async def test_objects_that_cannot_be_read_leave_out_only_their_information(worl
     publish(world, "downgraded")
     world.addresses.forbidden = {"Challenge"}
     (pending,) = (await list_statuses(world))["p1"]["conditions"]
-    assert pending["line"] == "its public address waits for its certificate"
+    assert pending["line"] == "the public address is waiting for its certificate"
     world.addresses.forbidden = {"DomainMapping"}
     assert "address_problem" not in world.describe()
     assert list(await list_statuses(world)) == ["p1"]

@@ -15,8 +15,8 @@ DOMAIN, URL = "fn.example.com", "https://tp1-p1.fn.example.com"
 INSIDE = Configuration(http=True)
 PUBLIC = Configuration(http=True, public=Public())
 WITH_TOKEN = Configuration(http=True, public=Public(token_from="TOKEN"), env=(("TOKEN", "t" * 16),))
-REACHED = f"gains the right to be reached from the internet, at {URL}"
-ANYBODY = "gains the right to answer anybody there, without a token or a signature"
+REACHED = f"gains permission to be reached from the internet, at {URL}"
+ANYBODY = "gains permission to answer anybody there, without a token or a signature"
 
 
 @pytest.fixture
@@ -84,9 +84,9 @@ def test_a_gate_holds_what_lets_more_callers_in(before, after, gained, world):
 @cases(
     ("", "", PUBLIC, "this environment has no domain for functions"),
     (DOMAIN, "", replace(WITH_TOKEN, env=()), "spec.http.tokenFrom: the function has no variable TOKEN"),
-    (f"{'d' * 54}.com", "", PUBLIC, "has 65 characters, and Knative issues certificates for at most 63"),
-    (DOMAIN, "50,tp1=0", PUBLIC, "may have 0 instances together…take `public` away"),
-    (DOMAIN, "4,tp2=50", PUBLIC, "wants 10, and its others have 0; set spec.scaling.maxReplicas to 4"),
+    (f"{'d' * 54}.com", "", PUBLIC, "has 65 characters, but Knative issues certificates for at most 63"),
+    (DOMAIN, "50,tp1=0", PUBLIC, "are limited to 0 replicas in total…remove `public`"),
+    (DOMAIN, "4,tp2=50", PUBLIC, "requests 10 and the others use 0; set spec.scaling.maxReplicas to 4"),
 )
 def test_what_cannot_be_public_is_refused_before_anything_is_made(domain, most, wanted, problem, make_world):
     world = make_world(functions=FunctionSettings(domain=domain, public_instances=most))
@@ -96,7 +96,7 @@ def test_what_cannot_be_public_is_refused_before_anything_is_made(domain, most, 
 
 
 def test_an_image_without_a_wrapper_is_not_public(world):
-    with refused("in an image of a Dockerfile nothing keeps callers from posing"):
+    with refused("an image built from a Dockerfile cannot prevent callers from impersonating"):
         world.specify(code={"Dockerfile": b"FROM scratch\n"}, configuration=PUBLIC)
 
 
@@ -105,12 +105,12 @@ def test_public_functions_of_a_third_party_share_its_limit_also_on_the_way_back(
     deploy(world, PUBLIC)
     world.ready()
     deploy(world, PUBLIC, function=FunctionId("tp10", "p2"))
-    with refused("its others have 10"):
+    with refused("the others use 10"):
         deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
     deploy(world, INSIDE)
     world.ready()
     deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
-    with refused("its others have 10"):
+    with refused("the others use 10"):
         world.do(world.rollback())
 
 

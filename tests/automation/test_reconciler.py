@@ -143,7 +143,7 @@ def test_a_recovery_that_fails_is_retried_and_logged_in_every_round(running, cap
     reconciler = Reconciler(running.parts, running.automation.apply)
     for _ in range(4):
         reconciler.round()
-    reasons = [one.kl_error for one in caplog.records if one.message == "a function could not be reconciled"]
+    reasons = [one.kl_error for one in caplog.records if one.message == "failed to reconcile a function"]
     assert ["cannot delete Trigger" in reason for reason in reasons] == [True] * 3
     running.cluster.refusals.clear()
     reconciler.round()

@@ -5,7 +5,7 @@ from automation.functions.state import TrialEnded
 from automation.functions.status import Reason, status_of
 from automation.functions.verdicts import Verdict
 
-WHY = "it waits for a node: 1 Insufficient cpu"
+WHY = "waiting for a node: 1 Insufficient cpu"
 
 
 async def test_the_status_names_what_the_pod_waits_for_and_then_offers_another_try(make_world):

@@ -76,7 +76,7 @@ def test_a_restart_leaves_a_replay_test_alone(running):
     assert (running.container()["image"], running.describe()["trial"]["status"]) == (IMAGE, "running")
 
 
-@cases(({}, "tp1/p1 is absent: there is nothing to restart"), ({"spec": {"env": {}}}, "changes no settings"))
+@cases(({}, "cannot restart tp1/p1: it is absent"), ({"spec": {"env": {}}}, "cannot change settings"))
 def test_an_impossible_restart_is_rejected(data, problem, world):
     with refused(problem):
         restart(world, **data)

@@ -20,7 +20,7 @@ from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW, dry
 
-KANIKO, REUSES = "registry.test/kaniko:1", "the rest of its image is reused"
+KANIKO, REUSES = "registry.test/kaniko:1", "the rest of the image is reused"
 EDITED = {"parser.py": CODE + b"# edited"}
 FIRST, SECOND = (f"registry.test/knative-lambdas@{digest}" for digest in (DIGEST, OTHER_DIGEST))
 
@@ -54,7 +54,7 @@ async def test_changed_code_always_reuses_the_built_image_by_a_job_that_is_watch
     world = deployed()
     summary = (await world.send(dry(world.function_deploy(code=EDITED)))).fields["summary"]
     told = {line["about"]: line["text"] for line in summary}
-    assert told["build"] == "none: the image is an earlier one with other code"
+    assert told["build"] == "not needed: an earlier image is reused with the new code"
     reply, container = change(world), world.container("Job")
     assert REUSES in reply.message
     assert container["image"] == "registry.test/monitor:1"
@@ -64,7 +64,7 @@ async def test_changed_code_always_reuses_the_built_image_by_a_job_that_is_watch
     assert finding(unreported, NOW).function == world.function
     assert world.complete(reply, image_digest=OTHER_DIGEST).fields["revision"] == 2
     log = (await world.automation.builds.find(reply.fields["build_id"], preview=True)).logs_preview
-    assert log == f"Nothing is built: the image is {FIRST} with other code\n", "its node had no log yet"
+    assert log == f"Reusing image {FIRST} with the new code; no build is needed\n", "its node had no log yet"
     change(world, 2)
     assert reused(world) == FIRST
 

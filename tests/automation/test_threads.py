@@ -44,7 +44,7 @@ async def test_questions_beyond_the_limit_are_refused_meanwhile_and_hold_up_no_o
     readers, end = BoundedExecutor(threads=threads, limit=limit), threading.Event()
     waiting = [asyncio.create_task(readers.run(end.wait, *whose)) for _ in range(limit)]
     await asyncio.sleep(0)
-    with refused(f"{limit} questions are being answered, which is the limit", Saturated):
+    with refused(f"{limit} read requests are in progress, which is the limit", Saturated):
         await readers.run(int, *whose)
     assert not whose or await readers.run(int, "other") == 0
     end.set()
@@ -80,7 +80,7 @@ async def test_long_input_runs_in_processes_by_length_which_tell_details_and_are
     assert (pids[0], len(set(pids)), long_messages.wait_for(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
     with refused("no") as error:
         await long_messages.run(LONG, exec, REFUSES)
-    with refused("send the message again", DependencyUnavailable):
+    with refused("exited; resend the message", DependencyUnavailable):
         await long_messages.run(LONG, signal.raise_signal, signal.SIGKILL)
     assert (error.value.details, await long_messages.run(LONG, abs, -1)) == (("a", "b"), 1)
 

@@ -131,7 +131,7 @@ def test_an_object_of_an_earlier_release_is_imported_as_the_warning_advises(site
 
     with pytest.raises(UpdateFailed, match="already exists"):
         site.up()
-    assert "nothing proves that this stack created it" in str(site.events)
+    assert "there is no evidence that this stack created it" in str(site.events)
     site.up(import_=f"default/{site.name}")
 
     assert site.objects()[""]["uid"] == uid

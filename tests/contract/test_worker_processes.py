@@ -64,14 +64,14 @@ def test_a_program_does_not_see_the_passphrase(engine, stack, monkeypatch):
 
 def test_a_program_that_cannot_travel_is_refused_and_nothing_is_done(engine, stack):
     generator = (number for number in range(3))
-    with pytest.raises(EngineError, match="cannot be sent to the worker process"):
+    with pytest.raises(EngineError, match="cannot send the program to the worker process"):
         engine.up(stack, lambda: pulumi.export("next", next(generator)))
 
     assert engine.outputs(stack).version == ""
 
 
 def test_a_program_that_ends_its_process_fails_the_update_and_not_the_next(engine, stack):
-    with pytest.raises(EngineError, match="ended with status 7"):
+    with pytest.raises(EngineError, match="exited with status 7"):
         engine.up(stack, lambda: os._exit(7))
 
     assert engine.up(stack, nothing, options=Options(lock_timeout=5)).changes == {"create": 1}

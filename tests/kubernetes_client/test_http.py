@@ -64,12 +64,12 @@ def test_a_body_of_untold_length_ends_with_the_connection():
 
 @pytest.mark.parametrize("text", [b"", LENGTH[:-1], CHUNKED[:-1], LENGTH[:30]])
 def test_an_answer_that_breaks_off_is_an_error(text):
-    with pytest.raises(BrokenAnswer, match="closed before the answer was complete"):
+    with pytest.raises(BrokenAnswer, match="closed before the response was complete"):
         answered(text, close=True)
 
 
 def test_answers_that_are_not_http_are_an_error():
-    with pytest.raises(BrokenAnswer, match="no HTTP"):
+    with pytest.raises(BrokenAnswer, match="not valid HTTP"):
         answered(b"SSH-2.0-OpenSSH_9.6\r\n")
 
 

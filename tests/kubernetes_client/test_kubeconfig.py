@@ -231,8 +231,8 @@ def test_impersonation_is_part_of_every_request(server):
 @pytest.mark.parametrize(
     ("fields", "problem"),
     [
-        ({"as-groups": ["admins"]}, "needs `as` too"),
-        ({"auth-provider": {"name": "azure"}}, "'azure' is not served; kubectl has an exec plugin"),
+        ({"as-groups": ["admins"]}, "also requires `as`"),
+        ({"auth-provider": {"name": "azure"}}, "'azure' is not supported; use the exec plugin"),
     ],
 )
 def test_unsupported_fields_of_a_user_are_refused_by_name(fields, problem):

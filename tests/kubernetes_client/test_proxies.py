@@ -45,7 +45,7 @@ def test_a_kubeconfigs_own_proxy_holds_whatever_the_environment_says(monkeypatch
 def test_a_proxy_that_is_not_served_is_named_without_its_password():
     text = with_cluster(TEXT, **{"proxy-url": "socks5://me:secret@own.test:1"})
 
-    with pytest.raises(ConfigError, match=r"proxy socks5://own\.test:1, and only") as refused:
+    with pytest.raises(ConfigError, match=r"proxy socks5://own\.test:1 is not supported") as refused:
         connect(Source(kubeconfig=text))
 
     assert "secret" not in str(refused.value)

@@ -88,7 +88,7 @@ def test_a_write_waits_for_a_webhook_that_is_away_and_says_so(client, server, me
 
     with progress.receiving(told.append):
         assert CALLS[method](client) == OK.body
-    assert (len(server.requests), told) == (4, [f"trying again: {WEBHOOK}"])
+    assert (len(server.requests), told) == (4, [f"retrying: {WEBHOOK}"])
 
 
 def waiting(server):
@@ -124,7 +124,7 @@ def test_a_server_that_stays_away_is_waited_for_a_minute_after_its_last_answer(p
 def test_a_server_that_hangs_is_given_up(client, server, monkeypatch, method):
     going = hanging(server, monkeypatch, seconds=0.05)
 
-    with pytest.raises(Unreachable, match="no answer from the API server"):
+    with pytest.raises(Unreachable, match="no response from the API server"):
         CALLS[method](client)
     going.set()
 

@@ -70,7 +70,7 @@ def test_a_letter_that_no_queue_takes_stays_and_the_answer_says_why(start, taker
     report = sink.ask("POST", "/api/dlq/replay").json()
 
     assert (report["replayed"], report["failed"]) == (0, 1)
-    assert "no queue takes events of type 'com.example.other'" in report["failures"][0]["error"]
+    assert "no queue is bound to event type 'com.example.other'" in report["failures"][0]["error"]
     assert letters(sink)["total"] == 1
 
 
@@ -81,7 +81,7 @@ def test_letters_without_a_receiver_are_replayed_only_by_force(start, depth):
     held_back = sink.ask("POST", "/api/dlq/replay").json()
     forced = sink.ask("POST", "/api/dlq/replay", json={"force": True}).json()
 
-    assert (held_back["replayed"], held_back["stopped"]) == (0, "nobody takes events from the target's queue")
+    assert (held_back["replayed"], held_back["stopped"]) == (0, "the target queue has no consumers")
     assert forced["replayed"] == 1
     eventually(lambda: depth(ARGS.events_queue) == 1)
 
@@ -94,7 +94,7 @@ def test_replays_stop_when_events_pile_up_at_the_target(start, idler, depth):
     report = sink.ask("POST", "/api/dlq/replay").json()
 
     assert 0 < report["replayed"] < 9
-    assert "events wait at the target; 2 are allowed" in report["stopped"]
+    assert "events; the limit is 2" in report["stopped"]
     assert report["replayed"] + letters(sink)["total"] == 9
 
 

@@ -132,7 +132,7 @@ def test_a_full_queue_holds_its_sender_up_and_then_sends_it_away(start, small_qu
     assert answer.status_code == 503
     assert answer.headers["retry-after"] == "5"
     assert answer.elapsed.total_seconds() > 0.2
-    assert "no room" in answer.json()["error"]
+    assert "the dead-letter queue in RabbitMQ is full" in answer.json()["error"]
     assert len(waiting()) == kept
 
 

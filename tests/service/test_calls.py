@@ -58,7 +58,7 @@ async def test_events_of_the_broker_start_their_subscribers(world, logged):
         response = await broker.tell(message, FOREIGN)
         assert (response.status_code, response.content, started(world)) == (202, b"", starts)
         assert "connection" not in response.headers
-    assert [line["level"] for line in logged("request answered")] == ["info", "info", "info", "debug"]
+    assert [line["level"] for line in logged("request completed")] == ["info", "info", "info", "debug"]
 
     world.starts.error = EventRefused("400")
     assert (await broker.tell(binary(**INVOICE), FOREIGN)).status_code >= 400
@@ -74,7 +74,7 @@ async def test_an_event_for_functions_of_another_third_party_is_counted_and_logg
     for number in range(3):
         await broker.tell(binary("invoice.made", id=str(number), source="shop"), FOREIGN)
 
-    (line,) = [line for line in logged() if "third party" in line["msg"]]
+    (line,) = [line for line in logged() if "another tenant" in line["msg"]]
     assert (line["source"], line["third_party"], line["function"]) == ("shop", "none", "tp1/mail")
     counted = 'knative_lambda_withheld_events_total{event_type="invoice.made",third_party="none"} 3.0'
     assert counted in await broker.scrape()
@@ -123,7 +123,10 @@ async def test_events_of_an_answer_start_their_subscribers(world):
     world.starts.error = DependencyUnavailable("the broker is away")
     await call(world, {"result": {"body": MADE}})
     (run,) = (await client_of(world).json("/runs"))["runs"]
-    assert run["error"]["message"] == "the events of its answer started nobody: the broker is away"
+    assert (
+        run["error"]["message"]
+        == "the events that the function returned were not delivered: the broker is away"
+    )
 
 
 async def test_a_slow_broker_holds_up_no_answer(world, monkeypatch):
@@ -187,11 +190,11 @@ async def test_aws_api_pages_a_history_by_numbers_and_wants_a_token(caller, run)
     refused = await caller.get(f"{RUN}/{run}/history?Marker=next")
 
     assert first["EventType"] == "ExecutionStarted"
-    assert (refused.status_code, refused.json()["message"]) == (400, "Marker and MaxItems are numbers.")
+    assert (refused.status_code, refused.json()["message"]) == (400, "Marker and MaxItems must be numbers.")
     for method, path in (("GET", ""), ("GET", "/history"), ("POST", "/stop")):
         answer = await caller.request(method, f"{RUN}/{run}{path}", headers={"authorization": ""})
         assert (answer.status_code, answer.headers["x-amzn-errortype"]) == (401, "AccessDeniedException")
-        assert answer.json()["message"] == "no token; send the header Authorization: Bearer <token>"
+        assert answer.json()["message"] == "missing token; send the header Authorization: Bearer <token>"
 
 
 async def test_a_call_by_aws_api_needs_the_right_of_an_event_and_its_run_names_the_caller(caller, refunds):
@@ -201,7 +204,11 @@ async def test_a_call_by_aws_api_needs_the_right_of_an_event_and_its_run_names_t
     refused = await caller.post(path, json={}, headers=later | bearer("named"))
     taken = await caller.post(path, json={}, headers=later)
 
-    assert (refused.status_code, "no right to deploy" in refused.text, taken.status_code) == (403, True, 202)
+    assert (refused.status_code, "lacks the deploy permission" in refused.text, taken.status_code) == (
+        403,
+        True,
+        202,
+    )
     run = taken.headers["x-amz-durable-execution-arn"].rpartition("/")[2]
     assert (await caller.json(f"/runs/{run}"))["history"][0]["by"] == "ann"
 
@@ -221,7 +228,7 @@ async def test_only_events_of_the_broker_that_are_refused_for_good_become_dead_l
         ("/", binary(data=half, subject="caf%C3%A9"), 400, b"parser_id"),
         ("/", structured(data=half), 400, b"parser_id"),
         ("/", binary(), 422, b"there is no code"),
-        ("/start-events", binary(CALL, subject="hello", source="shop"), 400, b"as subject"),
+        ("/start-events", binary(CALL, subject="hello", source="shop"), 400, b"as the subject"),
     ]:
         assert (await sink.broker.tell(message, path)).status_code == status
 

@@ -36,7 +36,7 @@ async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_
     metrics.count_delivery("service", "delivered", 0.1)
     dispatcher.consuming, dispatcher.under_way = False, 3
 
-    assert "no events from RabbitMQ" in (await client.get("/ready")).text
+    assert "not consuming events from RabbitMQ" in (await client.get("/ready")).text
     assert (await client.status("/health"), value("knative_lambda_deliveries_under_way")) == (200, 3)
     assert value("knative_lambda_deliveries_total", delivered) == 1
 

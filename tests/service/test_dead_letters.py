@@ -62,7 +62,7 @@ async def test_wrong_requests_are_refused_and_only_readiness_needs_the_place_of_
     shutil.rmtree(program.folder)
 
     assert (await client.status("/ready"), await client.status("/health")) == (503, 200)
-    assert "the folder of dead letters is not there" in (await client.get("/ready")).text
+    assert "the dead-letter directory does not exist" in (await client.get("/ready")).text
 
 
 async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client, program):
@@ -87,7 +87,7 @@ async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client
 
         assert [answer.status_code for answer in answers] == statuses[right], (type, more)
         assert len(program.sent) == (right != "approve")
-        assert right == "operate" or f"no right to {right}" in answers[1].text
+        assert right == "operate" or f"lacks the {right} permission" in answers[1].text
 
 
 @cases(
@@ -104,7 +104,7 @@ async def test_letters_that_one_may_not_send_stay_and_are_named(path, fields, he
     report = (await client.post(path, json=fields, headers=headers)).json()
 
     assert (report["replayed"], report["failed"], [event["id"] for event in program.sent]) == (1, 1, ["e-2"])
-    assert "no right to deploy" in report["failures"][0]["error"]
+    assert "lacks the deploy permission" in report["failures"][0]["error"]
     assert [one["event_id"] for one in await letters(client)] == ["e-1"]
     assert f"{replays} 1.0" in await client.scrape()
 

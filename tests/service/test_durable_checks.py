@@ -50,23 +50,23 @@ def runs(shop):
         ended, table, said = await shop.kn("runs", command, "acme/f", *flags)
         assert ended == status
         head, *rows = re.sub(" +", " ", table).splitlines() or [None]
-        assert head in (None, "VERDICT RUNS REVISION ONE OF THEM WHY")
+        assert head in (None, "VERDICT RUNS REVISION EXAMPLE DETAILS")
         return sorted(rows), said
 
     return runs
 
 
 async def test_runs_that_could_go_on_are_listed_and_moved(shop, runs):
-    assert await runs("check") == ([], "no run of acme/f waits on an earlier revision\n")
+    assert await runs("check") == ([], "acme/f has no runs waiting on an earlier revision\n")
     shop.begin(a1={"price": 5}, a2={})
     shop.deploy(renamed)
     rows, said = await runs("check")
-    assert (rows, "runs move" in said) == (['breaks 2 1 a1 step "charge" is step "pay" now'], False)
+    assert (rows, "runs move" in said) == (['breaks 2 1 a1 step "charge" is now step "pay"'], False)
     shop.deploy(newer)
 
     assert await runs("check") == (
         ['continues 1 1 a1 next: step "ship"', FAILS],
-        "2 runs wait on earlier revisions, and end there; replayed on revision 2: 2\n"
+        "2 runs are waiting on earlier revisions and will finish there; replayed on revision 2: 2\n"
         "  next: kn-lambda runs move acme/f\n",
     )
     await runs("move", "--plan")
@@ -85,23 +85,23 @@ async def test_code_is_checked_before_it_is_deployed(shop, runs, tmp_path):
     (tmp_path / "f" / "parser.py").write_text(CODE)
     rows, said = await runs("check", "--code", f"{tmp_path}/f")
     assert rows == ['continues 1 1 a1 next: step "dispatch"', FAILS]
-    assert f"2 runs wait; replayed with the code in {tmp_path}/f: 2" in said
+    assert f"2 runs are waiting; replayed with the code in {tmp_path}/f: 2" in said
     assert (shop.calls, list(tmp_path.rglob("effect"))) == ([], [])
 
     (tmp_path / "f" / "parser.py").write_text("def handler(event):\n    return event\n")
     _, said = await runs("check", "--code", f"{tmp_path}/f", status=1)
-    assert "the function in f cannot replay runs: its handler itself has to have" in said
+    assert "the function in f cannot replay runs: the handler itself must be decorated" in said
 
 
 @cases(
-    ("runs", "", "go on with this code: kn-lambda runs check acme/f --code 'my f'\n"),
+    ("runs", "", "are compatible with this code: kn-lambda runs check acme/f --code 'my f'\n"),
     ("runs", "registry.test/f:1", ""),
     ("code", "", ""),
 )
 def test_a_plan_with_runs_that_wait_suggests_a_check(about, image, said, capsys):
     given = SimpleNamespace(image=image, folder="my f")
     suggest_check({"summary": [{"about": about}]}, given, "acme/f", Output())
-    assert capsys.readouterr().err.partition("which could ")[2] == said
+    assert capsys.readouterr().err.partition("which waiting runs ")[2] == said
 
 
 async def test_a_deployment_says_that_runs_end_where_they_began(shop, capsys):
@@ -112,6 +112,6 @@ async def test_a_deployment_says_that_runs_end_where_they_began(shop, capsys):
         await asyncio.to_thread(tell_waiting, service, "acme/f", revision, Output())
 
     assert capsys.readouterr().err == (
-        "1 run waits on an earlier revision, and ends there\n"
-        "  to see which could go on with this one: kn-lambda runs check acme/f\n"
+        "1 run is waiting on an earlier revision and will finish there\n"
+        "  to check which are compatible with this revision: kn-lambda runs check acme/f\n"
     )

@@ -85,10 +85,10 @@ async def test_a_log_of_a_run_has_the_lines_of_all_its_calls(caller, refunds, ru
 
 
 async def test_a_run_is_answered_in_a_terminal(kn, caller, run):
-    assert re.search(r"durable +1 .* waiting +- +an answer: finance$", (await kn("runs", "ls"))[1], re.M)
+    assert re.search(r"durable +1 .* waiting +- +a callback: finance$", (await kn("runs", "ls"))[1], re.M)
     _, told, hint = await kn("runs", "show", run)
     assert "failed" not in told
-    assert re.search(r"^waits for an answer: finance; that began at .*, and ends at ", told, re.M)
+    assert re.search(r"^waiting for a callback: finance; started at .*, ends at ", told, re.M)
     assert f"question: {QUESTION}" in told
     assert re.search(r'^read +succeeded .* 1 +{"order": 7}$', told, re.M)
     assert re.search(r"^finance +waiting .* until ", told, re.M)
@@ -126,32 +126,32 @@ async def test_a_run_is_refused_and_cancelled_in_a_terminal(kn, caller, run):
     assert (failed["error"]["message"], failed["duration_ms"] > 0) == ("too late", True)
 
     other = await waiting(caller, "order-8")
-    assert "(1 run stopped)" in (await kn("delete", str(REFUNDS)))[2]
+    assert "(1 run will be stopped)" in (await kn("delete", str(REFUNDS)))[2]
     assert (await kn("runs", "cancel", other))[0] == Exit.DONE
     found = await until(caller, other, "cancelled")
     assert states(found)["finance"] == "cancelled"
-    assert "it has cancelled" in (await kn("runs", "logs", other, "--follow"))[2]
+    assert "the run has ended (cancelled)" in (await kn("runs", "logs", other, "--follow"))[2]
 
 
 async def test_the_page_of_a_run_asks_its_question_which_readers_cannot_answer(browser, refunds, run):
     page = await browser.get(f"/console/runs/{run}")
 
-    shows(page, f"Waits for an answer: finance Question: {QUESTION}", "Answer yes Answer no")
+    shows(page, f"Waiting for a callback: finance Question: {QUESTION}", "Respond yes Respond no")
     shows(page, '<mark class="now"><i>3</i>    answer = context.wait_for_callback(ask, name="finance")')
-    shows(page, "Cancel the run")
+    shows(page, "Cancel run")
     text = words(page)
-    assert re.search(r"began to wait just now , and the time for an answer ends on \w+, \d\d:\d\d", text)
-    assert re.search(r"read [\d:]+ {&#34;order&#34;: 7} finance waits for an answer", text)
+    assert re.search(r"The wait started just now and times out on \w+, \d\d:\d\d", text)
+    assert re.search(r"read [\d:]+ {&#34;order&#34;: 7} finance is waiting for a response", text)
     assert " style=" not in page.text
 
     refunds.give("rights=read")
     text = words(await browser.get(page.url))
-    assert (QUESTION in text, "Answer yes" in text, "Cancel" in text) == (True, False, False)
+    assert (QUESTION in text, "Respond yes" in text, "Cancel" in text) == (True, False, False)
 
 
 async def test_the_page_of_a_function_leads_to_its_runs_page_by_page(browser, caller, run, monkeypatch):
-    listed = r"call at [\d:]+ UTC waits for an answer: finance"
-    assert re.search(f"Runs All runs {listed}, begun just now", words(await browser.get(PAGE)))
+    listed = r"invocation at [\d:]+ UTC waiting for a callback: finance"
+    assert re.search(f"Runs All runs {listed}, started just now", words(await browser.get(PAGE)))
     monkeypatch.setattr("service.console_pages.runs.LISTED", 1)
     await waiting(caller, "order-8")
 
@@ -169,8 +169,8 @@ async def test_an_answer_on_the_page_is_json_or_a_text_and_all_are_told_who_gave
         assert page.url.path == f"/console/runs/{run}"
         assert (await until(caller, run, "succeeded"))["result"] == result
 
-    shows(await browser.get(page.url), f"You said no to {QUESTION}")
-    assert "ann said no" in (await kn("runs", "callback", run, "true"))[2]
+    shows(await browser.get(page.url), f"You responded no to {QUESTION}")
+    assert "ann responded no" in (await kn("runs", "callback", run, "true"))[2]
     assert "false (by ann)" in (await kn("runs", "show", run))[1]
 
 
@@ -178,12 +178,15 @@ async def test_the_page_of_a_failed_run_offers_to_go_on_from_its_failed_step(bro
     await browser.post(f"/console/runs/{run}/answer", data={"result": HOSTILE, "is_error": "true"})
     await until(caller, run, "failed")
     page = await browser.get(f"/console/runs/{run}")
-    shows(page, "In step finance . Go on from finance Begin anew", HOSTILE)
+    shows(page, "Failed in step finance . Retry from finance Retry from the start", HOSTILE)
 
     refunds.handler.bank, run = "", await waiting(caller, "order-8")
     await browser.post(f"/console/runs/{run}/answer", data={"result": "true"})
     await until(caller, run, "failed")
-    shows(page := await browser.get(f"/console/runs/{run}"), "the bank says no In step pay . Go on from pay")
+    shows(
+        page := await browser.get(f"/console/runs/{run}"),
+        "the bank says no Failed in step pay . Retry from pay",
+    )
 
     refunds.handler.bank = "paid"
     go_on = re.search(r'action="([^"]+/retry\?from=[^"]+)"><button class="go">', page.text)[1]
@@ -198,7 +201,7 @@ async def test_a_run_is_cancelled_on_its_page_and_later_answers_are_refused(brow
     await until(caller, run, "cancelled")
 
     page = await browser.post(f"/console/runs/{run}/answer")
-    shows(page, "It was not answered: the run waits for no answer", status=409)
-    while page.status_code != 409 or "It was not cancelled: this run is cancelled" not in words(page):
+    shows(page, "Could not send the response: the run is not waiting for a callback", status=409)
+    while page.status_code != 409 or "cannot cancel this run: it is cancelled" not in words(page):
         page = await browser.post(f"/console/runs/{run}/cancel")  # its end is recorded soon
     assert (await caller.post(f"/runs/{run}/cancel")).status_code == 409

@@ -53,7 +53,7 @@ async def test_a_signed_event_is_taken_in_every_mode_with_every_key(client, auto
 
 
 async def test_an_event_that_does_not_fit_its_signature_is_refused_with_the_reason(client, automation):
-    signed, unfit = sign(binary()), "webhook-signature: matches no known key"
+    signed, unfit = sign(binary()), "webhook-signature: the signature does not match any known key"
     changed = [sign(mode) | {"content": mode["content"].replace(b"greeter", b"another")} for mode in MODES]
     no_times = ("now", "-1", "1" * 40, b"\xb2")
     for message, reason in [
@@ -65,9 +65,9 @@ async def test_an_event_that_does_not_fit_its_signature_is_refused_with_the_reas
         (headed(signed, webhook_id="m-2"), unfit),
         (headed(signed, webhook_timestamp=str(int(time.time()) - 60)), unfit),
         *[(headed(signed, webhook_signature=each), unfit) for each in ("v1,AAAA", "v2,AAAA", b"\xff")],
-        (twice(signed, "webhook-id", "m-1"), "one is there twice"),
-        *[(sign(binary(), age=age), "at most 300 from now") for age in (301, -310, 1e9)],
-        *[(headed(signed, webhook_timestamp=at), "seconds since 1970") for at in no_times],
+        (twice(signed, "webhook-id", "m-1"), "duplicate header"),
+        *[(sign(binary(), age=age), "within 300 seconds of the current time") for age in (301, -310, 1e9)],
+        *[(headed(signed, webhook_timestamp=at), "a Unix timestamp within") for at in no_times],
     ]:
         answer = await client.tell(message, "/events")
         assert reason in refusal(answer, 401)

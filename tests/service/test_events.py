@@ -77,14 +77,14 @@ REFUSED = [
     (twice(binary(), "content-type", "application/json"), "content-type: sent 2 times"),
     (binary(dryrun="yes"), 'dryrun: "yes" is not allowed; allowed: true or false'),
     (binary(planid="42"), 'planid: "42" is not allowed; allowed: the plan_id'),
-    (binary(dryrun="true", planid=PLAN), "send one of dryrun and planid"),
+    (binary(dryrun="true", planid=PLAN), "send either dryrun or planid"),
     *[(binary(**{name: None}), f"{name}: missing") for name in ("id", "source", "type", "specversion")],
     (binary(specversion="0.3"), "specversion: not valid; allowed: 1.0"),
-    (binary(id=""), "id: empty"),
+    (binary(id=""), "id: must be a non-empty string"),
     (binary(id="a%0ab"), "id: "),
     (binary(id="x" * 1025), "id: "),
-    (binary(subject=""), "subject: empty"),
-    (binary(time="yesterday"), "time: not valid; allowed: RFC 3339"),
+    (binary(subject=""), "subject: must be a non-empty string"),
+    (binary(time="yesterday"), "time: not valid; allowed: an RFC 3339"),
     (binary(time="2026-01-31T12:00:00"), "time: not valid"),
     (headed(binary(), ce_bad_name="x"), "'bad-name': not valid"),
     (headed(binary(), ce_data="x"), "'data': not valid"),
@@ -93,7 +93,7 @@ REFUSED = [
     (binary(body=b"{'a':1}"), "data: malformed JSON at line 1 column 2"),
     (binary(body=b'{"a":1} {"b":2}'), "malformed JSON at line 1 column 9"),
     (binary(body=b"\xff\xfe"), "not UTF-8: invalid start byte at byte 0"),
-    (binary(body=b'{"x":{"a":1,"a":1}}'), "two members of the same name"),
+    (binary(body=b'{"x":{"a":1,"a":1}}'), "an object has duplicate keys"),
     (binary(body=b'{"a":NaN}'), "NaN is not JSON"),
     (binary(body=b'{"a":-Infinity}'), "-Infinity is not JSON"),
     (binary(body=b'{"a":1e999}'), "a number is too large"),
@@ -102,19 +102,22 @@ REFUSED = [
     *[(nested(depth, b'{"a":', b"}"), "nested too deeply") for depth in (65, 2000)],
     (structured(id=None), "id: missing"),
     (structured(type=None), "type: missing"),
-    (structured(id=5), "id: empty or not a text"),
-    (structured(source=["x"]), "source: empty or not a text"),
+    (structured(id=5), "id: must be a non-empty string"),
+    (structured(source=["x"]), "source: must be a non-empty string"),
     (structured(specversion=1.0), "specversion: not valid"),
     (structured(time=5), "time: not valid"),
     (structured(myextension={"a": 1}), "'myextension': not valid"),
     (structured(**{"Bad-Name": "x"}), "'Bad-Name': not valid"),
     *[(structured(datacontenttype=each), "datacontenttype is not JSON") for each in ("text/plain", 5)],
-    (structured(data_base64="e30="), "exclude each other"),
-    *[(structured(data=None, data_base64=it), "data_base64 holds no JSON") for it in ("!", 5, "e2E=", "ä")],
+    (structured(data_base64="e30="), "are mutually exclusive"),
+    *[
+        (structured(data=None, data_base64=it), "data_base64 does not contain valid JSON")
+        for it in ("!", 5, "e2E=", "ä")
+    ],
     *[(raw(STRUCTURED, body), "body: malformed JSON") for body in (b"", b"{")],
-    *[(raw(STRUCTURED, body), "a structured event is a JSON object") for body in (b"[]", b"null")],
-    (raw(BATCH, b"{}"), "a batch is a JSON list of at most 100"),
-    (batch(*[1] * 101), "a batch is a JSON list of at most 100"),
+    *[(raw(STRUCTURED, body), "a structured event must be a JSON object") for body in (b"[]", b"null")],
+    (raw(BATCH, b"{}"), "a batch must be a JSON array of at most 100"),
+    (batch(*[1] * 101), "a batch must be a JSON array of at most 100"),
     (raw(BATCH, b"["), "body: malformed JSON"),
     (WRONG_IN_ALL, "the event has 8 problems; see details"),
 ]
@@ -211,7 +214,7 @@ async def test_failures_in_a_batch_hold_up_no_others_and_decide_its_status(clien
         assert [one["http_status"] for one in response.json()["results"]] == statuses
         assert said in str(response.json()["results"][1])
 
-    line = logged("event of a batch answered")[-1]
+    line = logged("batch event processed")[-1]
     assert (line["level"], line["error"], line["event_id"]) == ("error", "no storage", "away")
 
 
@@ -275,12 +278,18 @@ async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(error
 
     response = await client.tell(binary())
 
-    assert "the work goes on" in refusal(response, 503)
+    assert "processing continues; resend" in refusal(response, 503)
     assert (response.json()["retry_after"], automation.finished) == (5, 0)
     assert client.metric("knative_lambda_event_timeouts_total", event_type=START) == 1
     assert client.metric("knative_lambda_events_total", event_type=START, outcome="failed") == 1
     automation.gate.set()
-    await eventually(lambda: logged("late work failed" if error else "late work ended"))
+    await eventually(
+        lambda: logged(
+            "background processing of an event failed"
+            if error
+            else "background processing of an event finished"
+        )
+    )
     assert logged()[-1]["correlation_id"] == response.headers["x-correlation-id"]
     assert ("broke late" in logged()[-1].get("stack", "")) == bool(error)
 

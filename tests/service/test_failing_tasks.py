@@ -8,7 +8,7 @@ from tests.automation.worlds import at
 from tests.service.console_world import shows
 from tests.service.rest_world import client_of
 
-ERROR = "a pod's log cannot be read: pod-a: no route to host"
+ERROR = "failed to read a pod log: pod-a: no route to host"
 
 
 async def test_a_task_that_keeps_failing_is_a_condition_of_the_environment(make, terminal):

@@ -65,7 +65,7 @@ def test_service_and_monitor_start_without_what_the_image_lacks_and_without_unus
 
     ended = subprocess.run([sys.executable, "-c", program], cwd=ROOT, env={}, capture_output=True, text=True)
 
-    assert ended.stderr.startswith("the settings are wrong:"), ended.stderr
+    assert ended.stderr.startswith("invalid settings:"), ended.stderr
     assert (ended.returncode, ended.stdout, "ECR_REGISTRY: not set" in ended.stderr) == (2, "", True)
 
 

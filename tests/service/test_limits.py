@@ -66,7 +66,7 @@ async def test_a_long_or_slow_body_is_refused_and_ends_its_connection(serve, aut
     long = await serve().tell(binary(body=PLAIN.ljust(4097)))
     slow = await serve(body_timeout_seconds=0.01).tell(binary(body=pieces(b"{", then=asyncio.Event())))
 
-    assert "longer than 4096 bytes" in refusal(long, 413)
+    assert "exceeds the limit of 4096 bytes" in refusal(long, 413)
     assert refusal(slow, 408)
     assert long.headers["connection"] == slow.headers["connection"] == "close"
     assert automation.events == []
@@ -85,7 +85,7 @@ async def test_long_bodies_under_way_keep_out_long_bodies_of_their_port_only(ser
     slow = asyncio.create_task(client.tell(binary(body=held())))
     await read.wait()
 
-    assert "send the event again later" in refusal(await client.tell(binary(body=long)), 429)
+    assert "bodies are being received; retry later" in refusal(await client.tell(binary(body=long)), 429)
     assert (await client.tell(binary(body=PLAIN.ljust(SMALL_BODY_BYTES)))).status_code == 200
     assert (await client.tell(binary(body=long), "http://service:8080/")).status_code == 200
     end.set()
@@ -170,16 +170,16 @@ def test_of_30_builds_a_burst_is_taken_and_then_the_rate(total, each, turns):
 
 
 @cases(
-    ((Rate(2, 3), NONE, NONE), RateLimits.admit, "total", "together may ask for 2 builds"),
-    ((NONE, Rate(2, 3), NONE), RateLimits.admit, "third_party", "a may ask for 2 builds or changes"),
-    ((NONE, NONE, Rate(2, 3)), RateLimits.receive, "source", 'source "a" may send 2 events'),
+    ((Rate(2, 3), NONE, NONE), RateLimits.admit, "total", "for all tenants: 2 builds"),
+    ((NONE, Rate(2, 3), NONE), RateLimits.admit, "third_party", "for tenant a: 2 builds or function changes"),
+    ((NONE, NONE, Rate(2, 3)), RateLimits.receive, "source", 'for source "a": 2 events'),
 )
 def test_a_repetition_costs_nothing_and_a_refusal_says_how_long_to_wait(rates, count, limit, words):
     limits = RateLimits(*rates[:2], clock := Clock(), rates[2])
     for event_id in (1, 2, 1, 3, 3):
         count(limits, "a", event_id)
 
-    with pytest.raises(RateLimited, match=f"{words}.* a second, 3 at once") as refused:
+    with pytest.raises(RateLimited, match=f"{words}.* per second, burst 3") as refused:
         count(limits, "a", 4)
 
     assert (refused.value.limit, refused.value.retry_after) == (limit, 0.5)

@@ -16,7 +16,7 @@ async def test_an_event_has_one_line_with_its_ids_which_lines_of_all_modules_hav
     automation.handle = handle
     await client.tell(binary(id="e-7"), x_correlation_id="abc")
 
-    (line,) = logged("request answered")
+    (line,) = logged("request completed")
     ids = {"correlation_id": "abc", "event_id": "e-7", "event_type": START, **DATA}
     request = {"level": "info", "method": "POST", "path": "/", "http_status": 200, "reply_status": "started"}
     assert line.items() >= (ids | request).items()
@@ -28,9 +28,9 @@ async def test_an_event_has_one_line_with_its_ids_which_lines_of_all_modules_hav
 
 async def test_an_event_that_is_refused_for_its_data_is_named(client, logged):
     for message, line in [
-        (binary(id="e%2D7", body=b"{"), "request answered"),
-        (structured(id="e-7", data={}), "request answered"),
-        (alone_in_a_batch(id="e-7", data={}), "event of a batch answered"),
+        (binary(id="e%2D7", body=b"{"), "request completed"),
+        (structured(id="e-7", data={}), "request completed"),
+        (alone_in_a_batch(id="e-7", data={}), "batch event processed"),
     ]:
         await client.tell(message)
         told = logged(line)[-1]
@@ -48,7 +48,7 @@ async def test_probes_are_for_debugging_refusals_are_warnings_and_failures_error
     for automation.reply in (RuntimeError(), away):
         await client.tell(binary())
 
-    refused, broken, failed = logged("request answered")[-3:]
+    refused, broken, failed = logged("request completed")[-3:]
     assert [line["level"] for line in (refused, broken, failed)] == ["warn", "error", "error"]
     assert (failed["error"], failed["details"]) == ("storage is away", "bucket code")
     assert (failed["cause"], "stack" in failed) == ("OSError('connection refused')", False)
@@ -63,7 +63,7 @@ async def test_lines_hold_no_event_data(client, logged):
     await client.tell(binary(body=b'{"x": "' + SECRET.encode()))
     await client.tell(structured(myext={"a": SECRET}))
 
-    assert (len(logged("request answered")), SECRET in str(logged())) == (5, False)
+    assert (len(logged("request completed")), SECRET in str(logged())) == (5, False)
 
 
 def test_a_message_stays_within_one_line_of_limited_length(logged):

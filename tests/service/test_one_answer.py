@@ -112,21 +112,25 @@ async def run_asks(places):
 
 
 ON_ITS_PAGE = {
-    revision_fails: "revision 1 runs again, as revision 3: the one before did not work",
-    canary_waits: "traffic revision 1 90 % revision 2 10 % .*give revision 2 all calls",
+    revision_fails: "revision 1 as revision 3: the previous revision failed",
+    canary_waits: "traffic revision 1 90% revision 2 10% .*send all traffic to revision 2",
 }
 
 
 @cases(
-    (calls_fail, "failing", "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8"),
+    (calls_fail, "failing", "2 invocations failed since revision 1: KeyError: 'vat' in parser.py, line 8"),
     (build_fails, "ready", "the last build failed: no PIL"),
-    (build_has_no_node, "updating", "a build is under way: it waits for a node: 1 Insufficient cpu"),
+    (build_has_no_node, "updating", "a build is in progress: waiting for a node: 1 Insufficient cpu"),
     (revision_has_no_node, "updating", "revision 2 is not ready yet: no node"),
-    (revision_fails, "updating", "revision 2 was given up, revision 1 runs again: exit code 1"),
-    (canary_waits, "ready", "revision 2 has 10 % of the traffic and waits to be promoted"),
-    (plan_waits, "ready", "a change by Vera waits for approval: "),
-    (trigger_fails, "failing", "it runs, but no events reach it: the Trigger lambda-shop-prices is not"),
-    (run_asks, "ready", "a run waits for an answer: Pay 240.00 back?"),
+    (revision_fails, "updating", "revision 2 was aborted and rolled back to revision 1: exit code 1"),
+    (canary_waits, "ready", "revision 2 receives 10% of traffic and is waiting to be promoted"),
+    (plan_waits, "ready", "a change by Vera is pending approval: "),
+    (
+        trigger_fails,
+        "failing",
+        "the function is running but receives no events: the Trigger lambda-shop-prices is not",
+    ),
+    (run_asks, "ready", "a run is waiting for a callback: Pay 240.00 back?"),
 )
 async def test_a_function_is_the_same_wherever_one_looks(happens, state, line, places):
     await happens(places)
@@ -145,7 +149,7 @@ async def test_a_function_is_the_same_wherever_one_looks(happens, state, line, p
         assert worst["line"] in told
         assert worst["level"] == "waits" or commands[0] in told
     if worst["level"] != "waits":
-        advice = commands[0].replace("kn-lambda doctor", "in the folder of the environment's program")
+        advice = commands[0].replace("kn-lambda doctor", "in the environment's project folder")
         assert f"{worst['line']} {advice}" in await places.typed("doctor")
     assert worst["line"].casefold() in await places.page()
     headline = f"{worst['title']} {worst['headline']}".strip().casefold()
@@ -163,7 +167,7 @@ async def test_runs_that_an_earlier_release_has_ended_hide_no_question(places):
     for left in (ended, *(f"{number:032}" for number in range(6))):
         notes.note_asking(REFUNDS, left, asks=True)
 
-    assert "a run waits for an answer" in await places.typed("ls")
+    assert "a run is waiting for a callback" in await places.typed("ls")
     assert notes.asking() == {REFUNDS: [run]}
 
 
@@ -172,10 +176,10 @@ async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=now, pod="job") for kind in (ASKED, BEGUN)]
     places.world.parts.runs.add(entries)
     places.world.jobs.pods["job"] = {"status": {"conditions": [NO_NODE]}}
-    run, why = entries[0].run_id, "waits for a node: 1 Insufficient cpu"
+    run, why = entries[0].run_id, "waiting for a node: 1 Insufficient cpu"
 
     found = [await places.json(f"/runs/{run}"), *(await places.json("/runs"))["runs"]]
-    assert [(one["state"], one["obstacle"]) for one in found] == [("waiting", f"it {why}")] * 2
+    assert [(one["state"], one["obstacle"]) for one in found] == [("waiting", why)] * 2
     for said in (("ls", "--state", "waiting"), ("show", run)):
         told = await places.typed("runs", *said)
         assert why in told
@@ -184,17 +188,17 @@ async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
         assert why.casefold() in await places.page(path)
 
 
-@cases("it answers 500", "no answer within 3 s")
+@cases("it answers 500", "no response within 3 s")
 async def test_a_broker_that_fails_or_hangs_is_named_at_the_first_look_wherever(why, places, monkeypatch):
     released = threading.Event()
     places.world.starts.error = DependencyUnavailable(why)
-    if why.startswith("no answer"):
+    if why.startswith("no response"):
         monkeypatch.setattr(environment, "PATIENCE_SECONDS", 0.3)
         monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
 
-    assert f"the Broker takes no events: {why}" in await places.typed("ls")
+    assert f"the Broker is not accepting events: {why}" in await places.typed("ls")
     for path in ("", "/platform"):
-        assert f"the broker takes no events {why}" in await places.page(path)
+        assert f"the broker is not accepting events {why}" in await places.page(path)
     released.set()
 
 
@@ -204,10 +208,10 @@ async def test_a_deleted_function_comes_back_by_the_command_that_is_advised(plac
     world.parts.gates.rules = ()
     await world.send(world.delete())
 
-    assert "a rollback to revision 1 brings it back" in await places.typed("rollback", "shop/prices")
+    assert "roll back to revision 1 to restore it" in await places.typed("rollback", "shop/prices")
     assert "kn-lambda rollback shop/prices 1" in await places.typed("get", "shop/prices")
-    assert "bring it back" in await places.page("/functions/shop/prices")
-    assert "is being brought back" in await places.typed("rollback", "shop/prices", "1", "--no-wait")
+    assert "the function can be restored" in await places.page("/functions/shop/prices")
+    assert "is being restored" in await places.typed("rollback", "shop/prices", "1", "--no-wait")
 
     after = world.describe()["revisions"][0]
     assert (after["image_uri"], after["configuration"]) == (before["image_uri"], before["configuration"])

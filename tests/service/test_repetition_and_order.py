@@ -69,5 +69,5 @@ async def test_an_event_over_the_rate_holds_up_the_later_ones_of_its_function(or
     answer = await client.tell(batch(*[second, event(f"{NEWER}command.service.delete", FUNCTION)][::order]))
 
     assert [one["http_status"] for one in answer.json()["results"]] == statuses
-    is_held = "another event of tp1/p1 in this batch was not carried out; send the batch again" in answer.text
+    is_held = "another event for tp1/p1 in this batch was not processed; resend the batch" in answer.text
     assert is_held == (409 in statuses)

@@ -54,7 +54,7 @@ def test_clients_that_send_a_whole_body_before_reading_get_their_refusal(start):
         assert [request(address, path=path, body=body)[0] for _ in range(2)] == [status] * 2
 
 
-@cases((0.4, 20, 200, None), (60, 1, 503, "the service is ending; send the event again"))
+@cases((0.4, 20, 200, None), (60, 1, 503, "the server is shutting down; resend the event"))
 def test_requests_under_way_are_answered_before_the_end_with_status_0(seconds, grace, status, error, start):
     process = start(grace=grace, drain_delay=0.1)
     with ThreadPoolExecutor() as pool:
@@ -88,12 +88,16 @@ def test_a_draining_process_is_unready_and_takes_events_until_a_second_signal(st
 
 
 def test_connections_end_after_a_refusal_or_when_they_were_idle_for_their_time(start):
-    assert _KEPT_SECONDS > 90, "longer than load balancers use them"
+    assert _KEPT_SECONDS > 90, "exceeds the limit of load balancers use them"
     address = start(linger=0.1, kept=0.2).address()
     post, chunk = b"POST / HTTP/1.1\r\nHost: s\r\n", b"ffff\r\n" + b" " * 0xFFFF + b"\r\n"
     for sent, status, said in [
-        (post + b"Transfer-Encoding: chunked\r\n\r\n" + chunk * 2, b"413", b"longer than 100000 bytes"),
-        (post + b"Content-Length: 100001\r\n\r\n", b"413", b"longer than 100000 bytes"),
+        (
+            post + b"Transfer-Encoding: chunked\r\n\r\n" + chunk * 2,
+            b"413",
+            b"exceeds the limit of 100000 bytes",
+        ),
+        (post + b"Content-Length: 100001\r\n\r\n", b"413", b"exceeds the limit of 100000 bytes"),
         (b"\x16\x03\x01 this is not HTTP\r\n\r\n", b"400", b"Invalid HTTP request"),
         (b"GET /health HTTP/1.1\r\nHost: s\r\n\r\n", b"200", b"healthy"),
     ]:
@@ -137,7 +141,7 @@ def environ(monkeypatch, logged):
 
 @cases(
     ({"PORT": "http", "LOG_LEVEL": "loud"}, 'LOG_LEVEL: "loud" is not allowed'),
-    ({"PULUMI_ENGINE": "automation-api"}, "no `pulumi` on the PATH"),
+    ({"PULUMI_ENGINE": "automation-api"}, "but `pulumi` was not found on the PATH."),
     ({"PULUMI_BACKEND_URL": "s3://bucket?regoin=eu"}, "'regoin'"),
 )
 def test_settings_that_cannot_work_end_the_start_with_a_text_and_status_2(variables, said, environ, capsys):
@@ -223,5 +227,5 @@ def test_old_protocols_and_a_key_of_another_certificate_are_refused(tmp_path):
     assert Certificate(files).context.minimum_version is ssl.TLSVersion.TLSv1_2
 
     files.key.write_text("x")
-    with pytest.raises(CertificateUnusable, match="belong together"):
+    with pytest.raises(CertificateUnusable, match="two matching PEM files"):
         Certificate(files)

@@ -51,12 +51,12 @@ async def test_signing_in_sets_a_strict_cookie_and_leads_on_to_pages_of_the_cons
 
 
 async def test_a_wrong_token_and_a_browser_without_cookies_are_told_why_they_have_no_session(stranger):
-    shows(wrong := await sign_in(stranger, "wrong-0123456789abcdef"), "this token is not known", status=401)
+    shows(wrong := await sign_in(stranger, "wrong-0123456789abcdef"), "invalid token", status=401)
     assert "set-cookie" not in wrong.headers
 
     response = await sign_in(stranger)
     stranger.cookies.clear()
-    shows(await stranger.get(response.headers["location"]), "has not kept the session")
+    shows(await stranger.get(response.headers["location"]), "did not store the session cookie")
 
 
 def ticket(token=TOKEN, age=0):
@@ -74,7 +74,7 @@ async def test_a_good_link_signs_in_once_and_signing_out_takes_the_cookie_away(s
     assert (again.headers["location"], "set-cookie" in again.headers) == ("/console/plans", False)
     await stranger.post("/console/sign-out")
     assert await stranger.status("/console") == 401
-    assert "it works once" in (await stranger.post("/console/sign-in", data=form)).text
+    assert "it can be used once" in (await stranger.post("/console/sign-in", data=form)).text
 
 
 async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, stranger, empty):
@@ -93,7 +93,7 @@ def test_a_session_ends_after_twelve_hours(tokens):
     clock.now += 12 * 3600 - 1
     assert sessions.holder(cookie, "read")
     clock.now += 1
-    with pytest.raises(Unauthorized, match="the session is over"):
+    with pytest.raises(Unauthorized, match="the session has expired"):
         sessions.holder(cookie, "read")
 
 
@@ -114,9 +114,13 @@ async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger
     assert len(forms) > 10
     for path in forms:
         response = await reader.post(re.sub("{.+?}", "x", path), headers={"sec-fetch-site": "cross-site"})
-        assert (response.status_code, "sent from another site" in response.text) == (403, True), path
+        assert (response.status_code, "cross-site request rejected" in response.text) == (403, True), path
     of_a_provider = issuer.bearer() | {"sec-fetch-site": "same-site"}
-    shows(await browser.post("/console/changes", headers=of_a_provider), "sent from another site", status=403)
+    shows(
+        await browser.post("/console/changes", headers=of_a_provider),
+        "cross-site request rejected",
+        status=403,
+    )
 
 
 @pytest.fixture
@@ -132,10 +136,10 @@ async def test_rights_come_by_group_and_verified_address(browser, issuer):
         ({"groups": ["staff", "platform-team"], "email": None}, 200, "Signed in as user-1"),
         ({"groups": "readers", "email": None}, 200, "Signed in as user-1"),
         ({"email": "ANN@example.com"}, 200, "Signed in as ann@example.com"),
-        ({"email_verified": False}, 401, "user-1 has no rights here"),
-        ({"email_verified": None}, 401, "user-1 has no rights here"),
-        ({"email": "bob@example.com", "groups": ["staff"]}, 401, "bob@example.com has no rights here"),
-        ({"email": "bob@example.com", "groups": {"a": 1}}, 401, "bob@example.com has no rights here"),
+        ({"email_verified": False}, 401, "user-1 has no permissions"),
+        ({"email_verified": None}, 401, "user-1 has no permissions"),
+        ({"email": "bob@example.com", "groups": ["staff"]}, 401, "bob@example.com has no permissions"),
+        ({"email": "bob@example.com", "groups": {"a": 1}}, 401, "bob@example.com has no permissions"),
     ]:
         page = await browser.get("/console", headers=issuer.bearer(**claims))
         assert (page.status_code, said in page.text) == (status, True), claims
@@ -153,12 +157,12 @@ async def test_a_token_that_does_not_fit_is_refused_with_the_reason(browser, iss
     by_the_public_key = hmac.digest(RSA.as_pem(private=False), unsigned("HS256").encode(), "sha256")
     forged, now = "its signature does not match", int(time.time())
     for token, why in [
-        (issuer.token(exp=now - 90), "it has expired; sign out of the identity provider, and in again"),
-        (issuer.token(exp=None), "its exp is missing or wrong"),
-        (issuer.token(sub=None), "its sub is missing or wrong"),
-        (issuer.token(nbf=now + 900), "its nbf is missing or wrong"),
-        *[(issuer.token(aud=aud), "it is meant for another application") for aud in ("x", ["x"], None)],
-        (issuer.token(iss="https://evil.test"), "it was made by another issuer"),
+        (issuer.token(exp=now - 90), "it has expired; sign out of the identity provider and sign in again"),
+        (issuer.token(exp=None), "its exp claim is missing or invalid"),
+        (issuer.token(sub=None), "its sub claim is missing or invalid"),
+        (issuer.token(nbf=now + 900), "its nbf claim is missing or invalid"),
+        *[(issuer.token(aud=aud), "it is intended for a different audience") for aud in ("x", ["x"], None)],
+        (issuer.token(iss="https://evil.test"), "it was issued by a different issuer"),
         (issuer.token(OTHER), forged),
         (issuer.token(OTHER, header={"kid": "ec"}), forged),
         (issuer.token()[:-8] + "AAAAAAAA", forged),
@@ -168,7 +172,7 @@ async def test_a_token_that_does_not_fit_is_refused_with_the_reason(browser, iss
         ("eyJhIjoxfQ.eyJhIjoxfQ.", forged),
     ]:
         page = await browser.get("/console", headers=bearer(token))
-        shows(page, f'id="problem">the identity provider\'s token is not accepted: {why}', status=401)
+        shows(page, f'id="problem">the identity provider\'s token was rejected: {why}', status=401)
         shows(page, 'name="token"', '<a href="/oauth2/sign_out">Sign in again</a>', status=401)
 
     assert issuer.asked == ["/.well-known/openid-configuration", "/keys"], "nobody has keys fetched again"
@@ -181,7 +185,7 @@ async def test_an_asterisk_gives_rights_to_all_and_signing_out_needs_its_setting
     read, decided = await browser.get("/console"), await browser.post("/console/plans/plan-1/approve")
 
     assert (read.status_code, "Sign out" in read.text, decided.status_code) == (200, False, 403)
-    assert "user-1 has no right to approve; given rights: read" in decided.text
+    assert "user-1 lacks the approve permission (granted: read)" in decided.text
 
 
 async def test_a_session_by_an_api_token_replaces_the_providers_user(browser, issuer, tmp_path):
@@ -203,11 +207,11 @@ async def test_a_user_reaches_dead_letters_by_an_api_token_with_their_own_rights
     browser = browser_of(world, **issuer.bearer())
 
     shows(await browser.get(path), "acme/")
-    shows(await browser.post(f"{path}/replay", data=chosen), "no right to deploy")
+    shows(await browser.post(f"{path}/replay", data=chosen), "lacks the deploy permission")
     shows(await browser.post(f"{path}/purge", data=chosen))
     assert (program.sent, list(program.folder.glob("e-*"))) == ([], [])
     world.tokens.write_text("")
-    shows(await browser.get(path), "no token in API_TOKENS_FILE has this right", status=403)
+    shows(await browser.get(path), "no token in API_TOKENS_FILE has this permission", status=403)
 
 
 @cases(
@@ -223,10 +227,10 @@ def test_a_user_is_known_by_all_names_that_the_provider_has(claims, name, also):
 
 
 @cases(
-    ({"issuer": "https://other.test"}, 200, [RSA], "it calls itself https://other.test"),
-    ({"jwks_uri": "http://keys.test/"}, 200, [RSA], "http://keys.test/ is no https URL"),
-    ({}, 500, [RSA], "answers with status 500"),
-    ({}, 200, [], "cannot be read"),
+    ({"issuer": "https://other.test"}, 200, [RSA], "it reports the issuer https://other.test"),
+    ({"jwks_uri": "http://keys.test/"}, 200, [RSA], "http://keys.test/ is not an https URL"),
+    ({}, 500, [RSA], "returned status 500"),
+    ({}, 200, [], "cannot read the identity provider"),
 )
 async def test_a_provider_without_readable_keys_is_a_503(about, status, keys, said, browser, issuer):
     issuer.about, issuer.status, issuer.keys = issuer.about | about, status, keys

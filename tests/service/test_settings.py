@@ -199,7 +199,7 @@ def test_every_variable_reaches_its_setting_and_secrets_are_not_shown():
 def test_wrong_and_missing_values_are_reported_together_with_the_allowed_ones_and_remedies():
     wrong = {row[0]: row[4] for row in VARIABLES if row[4]}
     wrong |= {"STORAGE_USE_IAM": "maybe", "IDENTITY_ISSUER": "http://a.test", "IDENTITY_SIGN_OUT": "//a.test"}
-    remedy = r"\w+: .+ is not allowed; (allowed: .+; correct or unset it|.*give .+|set it to .+)"
+    remedy = r"\w+: .+ is not allowed; (allowed: .+; correct or unset it|.*expected .+|set it to .+)"
 
     found = problems(wrong)
 
@@ -251,19 +251,19 @@ CONDITIONS = (
 
 
 @cases(
-    ({"STORAGE_ACCESS_KEY_ID": "key"}, "set both or none"),
-    ({"STORAGE_SECRET_ACCESS_KEY": "hush-hush"}, "set both or none"),
-    ({"STORAGE_USE_IAM": "false"}, "false needs them"),
-    ({"STORAGE_USE_IAM": "true", **STORAGE_KEYS}, "true excludes storage keys"),
-    ({"TLS_CERT_FILE": "/tls.crt"}, "TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none"),
-    ({"SIGNED_PATHS": "/healthz"}, 'SIGNED_PATHS: "/healthz" is not allowed; give one or several of /, '),
+    ({"STORAGE_ACCESS_KEY_ID": "key"}, "set both or neither"),
+    ({"STORAGE_SECRET_ACCESS_KEY": "hush-hush"}, "set both or neither"),
+    ({"STORAGE_USE_IAM": "false"}, "and set if it is false"),
+    ({"STORAGE_USE_IAM": "true", **STORAGE_KEYS}, "storage keys must be unset if it is true"),
+    ({"TLS_CERT_FILE": "/tls.crt"}, "TLS_CERT_FILE and TLS_KEY_FILE: only one is set; set both or neither"),
+    ({"SIGNED_PATHS": "/healthz"}, 'SIGNED_PATHS: "/healthz" is not allowed; expected one or more of /, '),
     (IDENTITY | {"IDENTITY_AUDIENCE": ""}, "set all of them or none"),
-    (IDENTITY | {"IDENTITY_RIGHTS": "admins"}, '"admins" is not allowed; give a JSON object'),
-    (IDENTITY | {"IDENTITY_RIGHTS": "{}"}, 'IDENTITY_RIGHTS: "{}" is not allowed; give'),
-    (IDENTITY | {"IDENTITY_RIGHTS": '{"a": "reed"}'}, "'a' has 'reed': give a JSON object such as"),
-    (IDENTITY | {"IDENTITY_RIGHTS": '{"a": ["read"]}'}, "'a' has ['read']: give"),
-    (WRONG_GATE, "; rule 1: name is 'Big': give"),
-    (WRONG_GATE, f"; rule 1: 'kind' means nothing; allowed: {CONDITIONS}"),
+    (IDENTITY | {"IDENTITY_RIGHTS": "admins"}, '"admins" is not allowed; expected a JSON object'),
+    (IDENTITY | {"IDENTITY_RIGHTS": "{}"}, 'IDENTITY_RIGHTS: "{}" is not allowed; expected'),
+    (IDENTITY | {"IDENTITY_RIGHTS": '{"a": "reed"}'}, "'a' has 'reed': expected a JSON object such as"),
+    (IDENTITY | {"IDENTITY_RIGHTS": '{"a": ["read"]}'}, "'a' has ['read']: expected"),
+    (WRONG_GATE, "; rule 1: name is 'Big': expected"),
+    (WRONG_GATE, f"; rule 1: unknown field 'kind'; allowed: {CONDITIONS}"),
 )
 def test_a_mistake_is_one_problem_without_secrets(changes, said):
     (problem,) = problems(LEAST | changes)

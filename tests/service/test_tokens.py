@@ -90,24 +90,24 @@ async def test_the_file_is_read_again_after_a_change_whatever_editor_saved_it(cl
         tokens.write_bytes(saved) if saved else tokens.unlink()
         assert [await client.status("/whoami", **bearer(one)) for one in (TOKEN, OTHER)] == statuses, saved
 
-    told = [line["error"] for line in logged() if "cannot be read" in line["msg"]]
+    told = [line["error"] for line in logged() if "unreadable lines" in line["msg"]]
     assert told.count(f"{tokens} is not UTF-8 (byte 4); save it as UTF-8") == 1
 
 
 async def test_an_invalid_line_is_logged_by_its_number_without_the_token(client, tokens, logged):
     lines = {
-        "short": "a token of 5 characters; allowed: 16 or more",
-        "secret-0123456789 rights=reed": "rights: allowed are read, operate, deploy, approve",
-        "secret-0123456789 role=read": "allowed after a token: name= and rights=",
-        "secret-0123456789 name=a name=b": "each once",
-        "secret-0123456789 name=Ann Lee": "name: allowed are",
-        "secret-0123456789 rights=approve": "`approve` needs a name=",
+        "short": "the token has 5 characters; expected at least 16",
+        "secret-0123456789 rights=reed": "rights: expected one or more of read, operate, deploy, approve",
+        "secret-0123456789 role=read": "only name= and rights= may follow a token, each at most once",
+        "secret-0123456789 name=a name=b": "each at most once",
+        "secret-0123456789 name=Ann Lee": "name: expected",
+        "secret-0123456789 rights=approve": "`approve` requires name=",
     }
     tokens.write_text("\n".join(["", TOKEN, *lines]))
 
     assert await client.status("/whoami", **bearer(TOKEN)) == 200
     assert await client.status("/whoami", **bearer("secret-0123456789")) == 401
-    told = logged("a line of a file of secrets is not used")
+    told = logged("ignoring an invalid line in a secrets file")
     for number, (line, why) in enumerate(zip(told, lines.values(), strict=True), start=3):
         assert (line["line"], line["file"], why in line["error"]) == (number, str(tokens), True)
         assert "secret" not in line["error"]
@@ -135,10 +135,12 @@ async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, au
         assert not sender or meta.user == sender.name
 
     for who, path in [("reader", "/"), ("reader", "/events"), ("approver", "/"), ("bare", "/events")]:
-        assert "no right to deploy" in refusal(await client.tell(binary(), path, **bearer(who)), 403)
+        assert "lacks the deploy permission" in refusal(await client.tell(binary(), path, **bearer(who)), 403)
     elsewhere = binary(f"{NEWER}command.build.retry", {"s3_prefix": "draft/"}, subject="acme/hello")
-    assert "no right to deploy" in refusal(await client.tell(elsewhere, "/events", **bearer("named")), 403)
-    assert "not known" in refusal(await client.tell(binary(), **bearer("nobody-0123456789")), 401)
+    assert "lacks the deploy permission" in refusal(
+        await client.tell(elsewhere, "/events", **bearer("named")), 403
+    )
+    assert "invalid token" in refusal(await client.tell(binary(), **bearer("nobody-0123456789")), 401)
     assert automation.events == []
 
 
@@ -174,7 +176,7 @@ async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make
         (command("build.start", {"s3_prefix": "global/parser/draft/"}, dryrun=True), code),
         (command("function.rollback", {"revision": 1}, dryrun=True), value),
         (command("function.rollback", {"revision": 9}), "allowed: 1"),
-        (command("build.retry", {"build_id": "build-0"}), "which is"),
+        (command("build.retry", {"build_id": "build-0"}), "only the latest build"),
         (command("service.delete", {}), "revision 4"),
     ]:
         told, in_a_batch = await stranger.tell(structured(**sent)), await stranger.tell(batch(sent))
@@ -209,7 +211,7 @@ async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refund
     refused = await caller.post(answer(hidden(callback)), content=b"true", headers=bearer("reader"))
     assert (refused.status_code, refused.json()["message"].split()[0]) == (400, hidden(callback))
     assert (await caller.post(answer(callback), content=b"true")).status_code == 200
-    assert logged("request answered")[-1]["path"] == answer(hidden(callback))
+    assert logged("request completed")[-1]["path"] == answer(hidden(callback))
     assert callback.rstrip("=") not in json.dumps(logged())
 
 

@@ -70,9 +70,9 @@ async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(
         return [(name, []) for name in names]
 
     start, queued = collector.named(f"CloudEvents Process {START}"), ("wait in queue", [])
-    work = ("carry out", steps("read stack", "prepare context", "store context", "update stack"))
+    work = ("process event", steps("read stack", "prepare context", "store context", "update stack"))
     build = ("build", steps("wait for pod", "run kaniko", "report"))
-    update = ("carry out", steps("read stack", "update stack"))
+    update = ("process event", steps("read stack", "update stack"))
     rollout = (f"CloudEvents Process {COMPLETE}", [queued, update])
     assert collector.tree(SPAN_ID) == [(start.name, [queued, work, build, rollout])]
     assert {span.trace_id.hex() for span in collector.spans.values()} == {TRACE_ID}

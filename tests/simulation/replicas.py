@@ -103,7 +103,7 @@ class Replica:
                 try:
                     run_once()
                 except PlatformError as error:
-                    self.process.scheduler.log(f"a round failed: {error}")
+                    self.process.scheduler.log(f"background task failed: {error}")
                 self.process.sleep(seconds)
 
         self.process.spawn(run)

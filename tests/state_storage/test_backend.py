@@ -48,7 +48,7 @@ def test_only_the_file_that_is_known_is_replaced(
     with (
         contextlib.nullcontext()
         if stored == b"new"
-        else pytest.raises(Replaced, match=r"written .*/a/file since")
+        else pytest.raises(Replaced, match=r"/a/file was modified by another process")
     ):
         backend.replace("a/file", b"new", known)
 
@@ -154,7 +154,7 @@ def test_threads_share_a_backend(backend: Backend) -> None:
 
 @pytest.mark.parametrize("url", ["azblob://states", "gs://states", "postgres://host/db", "https://x"])
 def test_schemes_that_are_not_supported_are_refused_by_name(url: str) -> None:
-    with pytest.raises(BackendError, match=f"states in {url.partition(':')[0]}:// are not supported"):
+    with pytest.raises(BackendError, match=f"{url.partition(':')[0]}:// backends are not supported"):
         open_backend(url)
 
 

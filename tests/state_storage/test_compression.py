@@ -26,7 +26,7 @@ def test_packing_is_undone_by_unpacking(data: bytes) -> None:
 def test_a_damaged_file_is_refused_and_named(kind: Kind, cut: int) -> None:
     packed = compression.pack(b'{"version":3}' * 100, kind)
 
-    with pytest.raises(CheckpointRefused, match=f"place: the {kind}-compressed file is damaged"):
+    with pytest.raises(CheckpointRefused, match=f"place: the {kind}-compressed file is (corrupt|truncated)"):
         compression.unpack(packed[:cut], "place")
 
 

@@ -188,7 +188,7 @@ def test_a_half_written_lock_is_abandoned_after_a_minute(
 
     monkeypatch.setattr(backend, "age", lambda key: 59.0)
     assert locks.break_abandoned(backend, STACK, older_than_seconds=900) == 0
-    with pytest.raises(ConcurrentUpdateError, match="its owner is unreadable"), locks.held(backend, STACK):
+    with pytest.raises(ConcurrentUpdateError, match="cannot read the lock owner"), locks.held(backend, STACK):
         raise AssertionError
 
     monkeypatch.setattr(backend, "age", lambda key: 61.0)

@@ -31,7 +31,9 @@ def test_a_missing_bucket_is_an_error_that_says_so(s3_server: str, s3_credential
         lambda: backend.list("a"),
         lambda: backend.copy("a", "b"),
     ):
-        with pytest.raises(BackendError, match=r"s3://nobody-made-it/pre/.: NoSuchBucket: .*make the bucket"):
+        with pytest.raises(
+            BackendError, match=r"s3://nobody-made-it/pre/.: NoSuchBucket: .*create the bucket"
+        ):
             attempt()
 
 

@@ -44,7 +44,7 @@ def test_addresses_are_read_as_pulumi_reads_them(url: str, address: S3Address) -
     [
         ("s3://", "has no bucket"),
         ("s3:///prefix", "has no bucket"),
-        ("s3://b?regoin=eu-west-1", "unknown query parameter 'regoin'; allowed are .*region"),
+        ("s3://b?regoin=eu-west-1", "unknown query parameter 'regoin'; allowed: .*region"),
         ("s3://b?disableSSL=banana", "'disableSSL': 'banana' is not a boolean"),
         ("s3://b?awssdk=v9", "awssdk"),
         ("s3://b?profile=nobody", "nobody"),

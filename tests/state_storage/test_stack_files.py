@@ -117,7 +117,7 @@ def cut_off(we: Storage, they: Storage, stack: StackRef, written: int, *, exists
         we.load(stack)  # as readers do, in other threads of the process
 
         for _ in range(2):
-            with pytest.raises(Replaced, match=r"another process has written .*/dev\.json"):
+            with pytest.raises(Replaced, match=r"/dev\.json.* was modified by another process"):
                 we.save(stack, b"ours")
         with pytest.raises(Replaced if exists else StackNotFound):
             we.remove(stack)

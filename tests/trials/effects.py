@@ -45,6 +45,6 @@ def try_effects(
     status, said = kn("deploy", folder.name, "--try")
 
     assert status == Exit.WAITS, said
-    assert "of the last 3 calls 2 answer the same, 1 differs (total)\n" in said
+    assert "of the last 3 invocations, 2 return the same response, 1 differs (total)\n" in said
     assert '{"price": 7}: total: 15 instead of 14\n' in said
     assert json.loads(kn("get", folder.name, "-o", "json")[1])["revision"] == 1

@@ -6,14 +6,14 @@ from monitor.trial.comparison import FAILS, MENDED, UNJUDGED, Answer, Comparison
 
 SUCCESS, BUG = Answer({"rate": 1}), Answer(error="KeyError", message="KeyError: 'GBP'")
 NO_DATABASE = Answer(error="ConnectionError", message="ConnectionError: refused", needs="a database")
-FALLBACK = Answer({"rate": 0}, needs="an answer to GET /rate")
+FALLBACK = Answer({"rate": 0}, needs="a recorded response for GET /rate")
 
 
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [
         (BUG, NO_DATABASE, (UNJUDGED, "needs a database")),
-        (BUG, FALLBACK, (UNJUDGED, "needs an answer to GET /rate")),
+        (BUG, FALLBACK, (UNJUDGED, "needs a recorded response for GET /rate")),
         (BUG, SUCCESS, (MENDED, "KeyError")),
         (BUG, Answer(error="TypeError", message="TypeError: no"), (FAILS, "TypeError: no")),
         (NO_DATABASE, NO_DATABASE, (UNJUDGED, "needs a database")),

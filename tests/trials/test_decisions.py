@@ -30,7 +30,7 @@ VERDICTS = {
     "two are harmed": Verdict(groups=grouped([DIFFERS, ("fails", "KeyError: 'vat' in parser.py, line 8")])),
     "one is not judged": Verdict(groups=grouped([SAME, ("unjudged", "needs a database")])),
     "slower": Verdict(groups=grouped([SAME]), slower="40 ms instead of 1 ms"),
-    "no calls": Verdict(unjudged="no past call is kept with its event"),
+    "no calls": Verdict(unjudged="no recorded invocation includes its event"),
     "does not start": Verdict(failure="the new code does not start: No module named 'cgi'"),
 }
 
@@ -122,7 +122,7 @@ async def test_the_hint_for_a_durable_function_names_it(world):
     durable = Configuration(durable=Durable())
     await world.send(world.function_deploy(tries=True, image=IMAGE, configuration=durable))
     (condition,) = status_of(world.describe()).conditions
-    assert f"`kn-lambda runs check {world.function}` replays their runs" in condition.line
+    assert f"`kn-lambda runs check {world.function}` to replay their runs" in condition.line
 
 
 async def test_nothing_is_tried_unless_somebody_wants_it_and_something_runs(world):
@@ -140,10 +140,16 @@ async def test_what_waits_is_rolled_out_by_its_name_alone_and_stays_its_authors(
     await world.send(world.build_complete(started, image_digest=OTHER))
     world.end(VERDICTS["one differs"])
     (condition,) = status_of(world.describe()).conditions
-    waits = "a change waits after its trial: of the last 2 calls 1 answers the same, 1 differs (total)"
+    waits = (
+        "a change is blocked by its replay test: "
+        "of the last 2 invocations, 1 returns the same response, 1 differs (total)"
+    )
     assert condition.line == waits
     await world.send(dataclasses.replace(world.promotion(), trial=""))
-    with pytest.raises(InvalidEvent, match=r"nothing of tp1/p1 waits in trial 00000000; trial .* does"):
+    with pytest.raises(
+        InvalidEvent,
+        match=r"tp1/p1 has no change waiting in replay test 00000000; the open replay test is .*",
+    ):
         await world.send(world.promotion("00000000"))
     assert world.stands == (1, "waiting")
     await world.send(world.promotion())
@@ -162,7 +168,7 @@ async def test_at_a_gate_a_promotion_waits_for_approval(verdict, world):
     parked = await world.send(event)
     assert (parked.status, parked.fields["gates"], world.stands[0]) == ("parked", ["answers"], 1)
     assert parked.fields["summary"][-1]["text"] == (
-        VERDICTS[verdict].text if verdict else "its trial has not ended"
+        VERDICTS[verdict].text if verdict else "the replay test has not finished"
     )
     meta = dataclasses.replace(
         event.meta, plan_id=parked.fields["plan_id"], sender=Sender(name="cy", approves=True)
@@ -177,7 +183,7 @@ async def test_another_change_takes_the_place_of_a_trial_and_of_its_job(other, w
     await world.change(tries=True)
     reply = await world.send(other(world))
     world.end(VERDICTS["same"])
-    assert (world.stands, "is not rolled out any more" in reply.fields["notes"][0]) == ((1, "dropped"), True)
+    assert (world.stands, "was discarded" in reply.fields["notes"][0]) == ((1, "dropped"), True)
     watcher(world).round()
     assert world.jobs.all == {}
 
@@ -193,7 +199,7 @@ def ended(code, said=""):
 CRITICAL = ended(78, '{"level":"critical","message":"no cgi","logger":"wrapper"}\n')
 FAILED = {"kind": "fails", "what": "KeyError", "stack": '  File "/app/code/a.py", line 8, in f'}
 FAILED["is_doubted"] = False
-NO_START = "not judged: the running code does not start without network and Secrets"
+NO_START = "inconclusive: the current code does not start without network access and Secrets"
 
 
 @cases(
@@ -201,18 +207,18 @@ NO_START = "not judged: the running code does not start without network and Secr
     ({"new": CRITICAL}, None, None),
     ({"old": {"ready": True}, "new": CRITICAL}, None, "the new code does not start: no cgi"),
     ({"old": CRITICAL, "new": CRITICAL}, None, f"{NO_START}: no cgi"),
-    ({"guard": ended(1, "it has a network")}, None, "the trial could not be made: it has a network"),
-    ({"caller": ended(0)}, None, "the trial could not be made: its report is lost"),
-    ({"caller": ended(0)}, {"silent": "new"}, "the new code does not start: it does not listen"),
+    ({"guard": ended(1, "it has a network")}, None, "the replay test could not run: it has a network"),
+    ({"caller": ended(0)}, None, "the replay test could not run: its report is missing"),
+    ({"caller": ended(0)}, {"silent": "new"}, "the new code does not start: it does not listen on its port"),
     (
         {"caller": ended(0)},
         {"calls": [FAILED], "slower": ""},
-        "the last call fails: KeyError in a.py, line 8",
+        "the last invocation fails: KeyError in a.py, line 8",
     ),
     (
         {"caller": ended(0)},
         {"calls": [FAILED | {"stack": 5}], "slower": ""},
-        "the trial could not be made: TypeError",
+        "the replay test could not run: TypeError",
     ),
 )
 async def test_the_pod_of_a_trial_tells_its_verdict(containers, report, text, world):

@@ -136,9 +136,9 @@ def test_ecr_that_goes_on_failing_is_a_retryable_error_before_the_build(how, pro
 def test_a_repository_that_may_not_be_made_is_an_error_about_that_right_alone(between, closed, caplog):
     between.fail("POST", "/", between.say(400, b'{"__type": "RepositoryNotFoundException"}'), times=1)
     between.fail("POST", "/", between.say(400, DENIED))
-    with refused("give the service's role ecr:CreateRepository", DependencyUnavailable):
+    with refused("grant ecr:CreateRepository to the control plane's role", DependencyUnavailable):
         closed(ecr()).make_ready()
-    assert "registry not looked at" not in caplog.messages
+    assert "registry lookup failed" not in caplog.messages
 
 
 async def test_a_plan_makes_no_repository_and_content_that_is_built_again_gets_a_new_tag(cloud, make_world):

@@ -54,7 +54,7 @@ def test_either_engine_finds_what_the_other_has_written_in_a_folder_or_a_bucket(
 @cases(
     *(({"backend_url": url}, "backend_url: ") for url in ("gs://bucket", "s3://", "s3://bucket?nonsense=1")),
     ({"engine": "terraform"}, "engine is 'terraform'; set it to one of embedded, automation-api"),
-    ({"engine": AUTOMATION_API}, "no `pulumi` on the PATH…PulumiCommand.install…embedded"),
+    ({"engine": AUTOMATION_API}, "`pulumi` was not found on the PATH…PulumiCommand.install…embedded"),
 )
 def test_settings_that_lead_to_no_engine_end_the_start_with_the_remedy(wrong, problem, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -133,7 +133,7 @@ def test_closures_are_packed_with_their_variables_and_classes_by_their_modules_o
     values, generator = {"a": [1, 2]}, (number for number in range(3))
     assert unpack(packed := pack(lambda: (values["a"][1], ConfigMap)))() == (2, ConfigMap)
     assert len(packed) < 10_000
-    with refused("cannot be sent to the worker process…plain values", errors.EngineError):
+    with refused("cannot send the program to the worker process…plain values", errors.EngineError):
         pack(lambda: next(generator))
 
 

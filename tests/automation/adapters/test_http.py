@@ -67,8 +67,12 @@ def gateway(url):
 
 
 @cases(
-    (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not answer"),
-    (partial(DeadLetterClient, connections=1), lambda it: it.ask("GET", "/", {}, b""), "program did not"),
+    (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not respond"),
+    (
+        partial(DeadLetterClient, connections=1),
+        lambda it: it.ask("GET", "/", {}, b""),
+        "dead-letter service did not respond",
+    ),
     (gateway, lambda functions: functions.call(NAME, MESSAGE, 5), "could not be reached"),
 )
 def test_a_server_that_is_away_is_worth_a_retry(adapter, ask, problem, nobody, closed):
@@ -88,9 +92,13 @@ def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(sta
 
 
 @cases(
-    (lambda it: it.say(502, b"EOF"), CallBrokenOff, "its gateway says 502"),
-    (lambda it: it.break_off, CallBrokenOff, "broke off"),
-    (lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"), ResponseWithheld, "over 4194304"),
+    (lambda it: it.say(502, b"EOF"), CallBrokenOff, "the gateway returned 502"),
+    (lambda it: it.break_off, CallBrokenOff, "was interrupted"),
+    (
+        lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"),
+        ResponseWithheld,
+        "exceeds the limit of 4194304",
+    ),
 )
 def test_what_is_no_whole_answer_of_the_function_is_an_error_of_its_own(how, error, problem, faults, closed):
     faults.fail("POST", "/", how(faults))
@@ -113,8 +121,8 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
 @cases(
     is_busy=(lambda it: it.say(503, b"pending request queue full"), ""),
     wakes_up=(lambda it: it.stall, ""),
-    is_unknown=(lambda it: it.say(404, b"no route"), "answers 404: no route"),
-    is_closed=(lambda it: it.say(503, b"upstream connect error"), "answers 503: upstream connect error"),
+    is_unknown=(lambda it: it.say(404, b"no route"), "returned 404: no route"),
+    is_closed=(lambda it: it.say(503, b"upstream connect error"), "returned 503: upstream connect error"),
     hangs_up=(lambda it: it.drop, "closed connection"),
 )
 def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, faults, closed, monkeypatch):

@@ -179,7 +179,7 @@ def test_a_cluster_that_cannot_be_reached_or_breaks_off_is_unavailable(server, f
     faults.fail("GET", "/log", faults.break_off)
     breaking = settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url))
     logs = closed(kubernetes.KubernetesFunctionLogs(breaking))
-    with refused("the function's log cannot be read", DependencyUnavailable):
+    with refused("cannot read the function's log", DependencyUnavailable):
         logs.read("pod", since=0, tail=0, limit=1000, previous=False)
 
 
@@ -205,7 +205,7 @@ def test_reports_of_builds_pause_after_one_that_the_broker_did_not_answer(how, g
     faults.fail("POST", "/", how(faults), times=1)
     faults.fail("POST", "/", faults.say(202, b""))
     builds = closed(kubernetes.KubernetesBuilds(settings(delivery=DeliverySettings(broker_uri=faults.url))))
-    for problem in ("did not take it", "" if goes_on else "did not take the report before this one"):
+    for problem in ("did not accept the report", "" if goes_on else "did not accept the previous report"):
         with refused(problem, DependencyUnavailable):
             builds.report(Message(headers={}, body=b""))
     assert len(faults.requests) == 1 + goes_on

@@ -120,7 +120,10 @@ def test_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_to
     counts = [{"metric": {"status": kind}, "value": [0, n]} for kind, n in (("success", "7"), ("error", "3"))]
     server.answers = [result(*counts), Answer(200, {"status": "error", "error": "too many samples"})]
     assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == Calls(total=10, failed=3)
-    for url, problem in ((server.url, "too many samples"), (nobody, "does not tell of fn-00001's calls")):
+    for url, problem in (
+        (server.url, "too many samples"),
+        (nobody, "cannot query Prometheus for the invocations of fn-00001"),
+    ):
         with refused(problem, DependencyUnavailable):
             closed(PrometheusCalls(url, "ns")).calls("fn-00001")
 

@@ -56,7 +56,7 @@ def test_only_the_environments_own_registry_is_queried_and_none_on_the_local_pla
     assert (oci(faults, environment="local").find("r.test/functions:t"), faults.requests) == (None, [])
 
 
-@cases((lambda it: it.say(429, b"", Retry_After="60"), "429"), (lambda it: it.drop, "did not answer"))
+@cases((lambda it: it.say(429, b"", Retry_After="60"), "429"), (lambda it: it.drop, "did not respond"))
 def test_a_registry_that_fails_delays_no_event(how, problem, faults):
     faults.fail("GET", "/manifests/t", how(faults))
     with refused(problem, DependencyUnavailable):
@@ -91,7 +91,7 @@ def test_a_login_is_found_by_the_registrys_host_in_a_file_that_has_to_be_there(p
     file = logins(tmp_path, **{place: entry})
     assert login_in(file, "unknown.test", host) == {"Authorization": f"Basic {ANN}"}
     assert login_in(file, "unknown.test") == login_in(None, host) == {}
-    with refused("the registry's login cannot be read", DependencyUnavailable):
+    with refused("cannot read the registry credentials", DependencyUnavailable):
         login_in(tmp_path / "absent.json", host)
 
 
@@ -105,7 +105,7 @@ def registry():
     as_specified=(202, "", io.BytesIO(b"layer"), ""),
     as_ecr_answers=(201, "", io.BytesIO(b"layer"), ""),
     again_with_a_login=(202, "Basic eA==", b"layer", ""),
-    other_content=(202, "", b"other", "the registry answered 400"),
+    other_content=(202, "", b"other", "the registry returned 400"),
 )
 def test_a_blob_is_pushed_or_the_status_is_told(status, login, content, problem, registry):
     registry.written, registry.login = status, login or registry.login
@@ -164,7 +164,7 @@ def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(r
         created = datetime.datetime.now(datetime.UTC) - datetime.timedelta(hours=hours)
         registry.add(layers, {**config, "created": created.isoformat()}, "compiler")
         assert keep(f"after-{hours}", ended) == is_wanted
-    with refused("no compiler of the last day", DependencyUnavailable):
+    with refused("no compiler was cached in the last 24 hours", DependencyUnavailable):
         compiler_cache.unpacked(image, folder, INSECURE)
 
 
@@ -182,4 +182,6 @@ def test_an_error_in_the_code_needs_no_build_and_any_other_leads_to_one(said, er
     with pytest.raises(error) as failure:
         compiler_cache.compiled(tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")})
     assert said in capfd.readouterr().out
-    assert str(failure.value).endswith("exit status 1" if error is NotCompiled else "compiler ended with 1")
+    assert str(failure.value).endswith(
+        "exit status 1" if error is NotCompiled else "compiler exited with status 1"
+    )

@@ -109,7 +109,7 @@ def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, url
     (buckets / "code/p1/parser.py").write_bytes(bytes(size))
     code = closed(S3Store(over_s3(url))).read(source("p1/"))
     (buckets / "code/p1/parser.py").write_bytes(b"\x01" * (size + 1))
-    with refused("changed while it was read", DependencyUnavailable):
+    with refused("changed while it was being read", DependencyUnavailable):
         whole(code)
 
 
@@ -132,7 +132,7 @@ def test_storage_that_does_not_answer_or_lacks_its_bucket_is_a_retryable_error(n
     for call, arguments in (calls | {store.remove_context: ["k"]}).items():
         with pytest.raises(DependencyUnavailable):
             call(*arguments)
-    with refused("storage failed at key", DependencyUnavailable):
+    with refused("storage request for key", DependencyUnavailable):
         objects.get("key")
     with refused("missing", DependencyUnavailable):
         closed(S3Store(over_s3(url, context_bucket="missing"))).put_context("k", io.BytesIO())
@@ -176,7 +176,7 @@ def test_functions_may_be_durable_if_the_storage_creates_an_object_once(url, buc
         between.mend()
         assert conditions.refusal() == ""
         between.fail("PUT", "durable", between.say(200, b""))
-        assert "lets several writers create the same object" in StorageConditions(over_s3(address)).refusal()
+        assert "does not support conditional writes" in StorageConditions(over_s3(address)).refusal()
     assert {request.split("/")[1] for request in between.requests} == {CONTEXTS}
     assert not [path for path in (buckets / CONTEXTS).rglob("*") if path.is_file()]
 
@@ -191,7 +191,7 @@ def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_wh
     (buckets / CONTEXTS / "a b.tar.gz").write_bytes(b"content")
     download("a b.tar.gz")
     assert (tmp_path / "file").read_bytes() == b"content"
-    with refused("getting the build context s3://contexts/none.tar.gz failed: ", SystemExit) as ended:
+    with refused("failed to download the build context s3://contexts/none.tar.gz: ", SystemExit) as ended:
         download("none.tar.gz")
     assert classify("", Exit(1, "Error", ended.value.code)).reason == Reason.S3_ACCESS
 
@@ -246,11 +246,11 @@ def test_an_error_that_passes_is_retried_and_a_small_file_takes_one_request(part
 @cases(
     (LIST, (503, "SlowDown"), OURS, DependencyUnavailable, "SlowDown"),
     ("big.bin", (500, "InternalError"), OURS, DependencyUnavailable, "InternalError"),
-    ("parser.py", "drop", OURS, DependencyUnavailable, "not answer"),
-    ("parser.py", "break_off", OURS, DependencyUnavailable, "not answer"),
-    ("parser.py", "stall", OURS, DependencyUnavailable, "not answer"),
-    ("parser.py", (404, "NoSuchKey"), OURS, DependencyUnavailable, "changed while it was read"),
-    (LIST, (403, "AccessDenied"), THEIRS, SourceDenied, "give its role s3:GetObject"),
+    ("parser.py", "drop", OURS, DependencyUnavailable, "not respond"),
+    ("parser.py", "break_off", OURS, DependencyUnavailable, "not respond"),
+    ("parser.py", "stall", OURS, DependencyUnavailable, "not respond"),
+    ("parser.py", (404, "NoSuchKey"), OURS, DependencyUnavailable, "changed while it was being read"),
+    (LIST, (403, "AccessDenied"), THEIRS, SourceDenied, "grant its role s3:GetObject"),
     (LIST, (403, "AccessDenied"), OURS, DependencyUnavailable, "AccessDenied"),
     (LIST, (403, "InvalidAccessKeyId"), OURS, DependencyUnavailable, "InvalidAccessKeyId"),
     (LIST, (404, "NoSuchBucket"), THEIRS, SourceNotFound, THEIRS),

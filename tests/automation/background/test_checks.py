@@ -27,7 +27,7 @@ async def test_a_storage_that_hangs_is_named_however_often_it_is_asked_and_other
     finally:
         back.set()
     monkeypatch.setattr(checks, "READY_SECONDS", 20)
-    assert away == {"storage": "no answer within 1 seconds", "state": "ok"}
+    assert away == {"storage": "no response within 1 seconds", "state": "ok"}
     assert await dependencies.states() == {"storage": "ok", "state": "ok"}
     dependencies.close()
 

@@ -150,4 +150,4 @@ async def test_a_function_is_back_when_events_reach_it(ready, minutes, action, w
     world.restart()
     world.ready()
     found = await world.automation.plan_restoration(world.function)
-    assert (found.action, why in found.why, "no events reach it" in found.why) == (action, True, bool(why))
+    assert (found.action, why in found.why, "receives no events" in found.why) == (action, True, bool(why))

@@ -18,7 +18,7 @@ from tests.automation.telling import TellingWorld, valid
 from tests.monitor.trivy_report import report, stand_in, vulnerability
 
 OPENSSL, CURL = vulnerability("CVE-1", "CRITICAL", "3.0.2"), vulnerability("CVE-2", "HIGH", package="curl")
-FIXED, UNFIXED = "CVE-1 in openssl 3.0.1 (fixed in 3.0.2)", "CVE-2 in curl 3.0.1 (not fixed yet)"
+FIXED, UNFIXED = "CVE-1 in openssl 3.0.1 (fixed in 3.0.2)", "CVE-2 in curl 3.0.1 (no fix available)"
 IMAGE, OTHER = ("registry.test/mine@sha256:" + digit * 64 for digit in "12")
 
 
@@ -121,8 +121,8 @@ async def test_a_scanner_that_cannot_be_pulled_or_fails_is_logged_and_tried_the_
     assert (world.round(), world.jobs.all, world.round()) == (0, {}, 0)
     assert (world.scan(code=1), world.scan(OPENSSL)) == ([], both(FIXED))
     logged = {one.message: getattr(one, "kl_error", "") for one in caplog.records}
-    assert logged["images that run are not scanned today"] == "the image trivy cannot be pulled: not found"
-    assert logged["an image that runs was not scanned"] == "FATAL unable to find the image"
+    assert logged["daily scan of deployed images skipped"] == "the image trivy cannot be pulled: not found"
+    assert logged["deployed image was not scanned"] == "FATAL unable to find the image"
 
 
 async def test_images_are_scanned_once_a_day_by_one_job_at_a_time(world, monkeypatch):

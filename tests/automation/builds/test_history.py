@@ -106,7 +106,7 @@ def test_entries_of_a_newer_release_are_read_and_other_texts_are_refused():
     entry = archive.entry_of(worlds.FUNCTION, worlds.broken().build)
     newer = json.dumps({**json.loads(archive.dump_entry(entry)), "weight": 1})
     assert archive.load_entry(newer.encode()) == entry
-    with refused("this is no entry of a build", ValueError):
+    with refused("invalid build record", ValueError):
         archive.load_entry(b'{"build_id": "b1"}')
 
 
@@ -131,11 +131,15 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
 
 @cases(
     success=(RUNNING, SUCCESS, STEPS),
-    waited=(WAITED, SUCCESS, {"wait for turn": (-90, -60), **STEPS}),
-    took_a_place=(replace(WAITED, queued_at=at(-500)), SUCCESS, {"wait for turn": (-100, -60), **STEPS}),
+    waited=(WAITED, SUCCESS, {"wait for build slot": (-90, -60), **STEPS}),
+    took_a_place=(
+        replace(WAITED, queued_at=at(-500)),
+        SUCCESS,
+        {"wait for build slot": (-100, -60), **STEPS},
+    ),
     node_ahead=(RUNNING, CLOCK_AHEAD, {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)}),
     no_times_told=(RUNNING, worlds.complete(), {}),
-    cancelled=(WAITED, worlds.cancel(), {"wait for turn": (-90, -60)}),
+    cancelled=(WAITED, worlds.cancel(), {"wait for build slot": (-90, -60)}),
     never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
 )
 def test_spans_exist_for_steps_with_known_times(build, event, steps):
@@ -176,7 +180,7 @@ async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(
     with await of_revision(3) as made, tarfile.open(fileobj=made) as files:
         assert files.extractfile("parser.py").read() == CODE + b"###"
     world.specify(image="registry.test/mine:1")
-    with refused("runs an image that others built", RevisionNotFound):
+    with refused("runs a prebuilt image, so it has no stored code", RevisionNotFound):
         await of_revision(14)
 
 

@@ -78,7 +78,7 @@ def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(i
 
 @cases(
     ("parser.py", b"", "parser.py … is empty"),
-    (".python-version", b"2.7\n", ".python-version asks for python 2.7; … 3.15: …python3.14"),
+    (".python-version", b"2.7\n", ".python-version requires python 2.7; … 3.15; …python3.14"),
 )
 def test_code_that_cannot_be_built_is_refused_before_anything_is_made(name, data, problem, world):
     world.put(data, name)
@@ -103,11 +103,16 @@ def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(w
     assert built() == "python3.12"
     as_by_releases_that_recorded_no_default()
     assert built() == "python3.11", "it was built against its file, which says the same"
-    assert "python3.11 takes the place of python3.9" in world.start(force=True, runtime="python3.9").message
+    assert (
+        "python3.9 is no longer supported; using python3.11 instead"
+        in world.start(force=True, runtime="python3.9").message
+    )
     world.put(b"3.10.13\n", ".python-version")
     for _ in range(2):
         reply = world.start(force=True)
-        assert "; python3.11 takes the place of 3.10.13 of .python-version, which is not" in reply.message
+        assert (
+            "; version 3.10.13 in .python-version is no longer supported; using python3.11" in reply.message
+        )
 
 
 async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
@@ -133,7 +138,7 @@ def test_a_new_function_whose_code_reads_the_events_attributes_gets_them(body, e
     code = {"parser.py": f"def handler(event):\n    return {body}\n".encode()}
     reply = world.specify(code=code, configuration=Configuration(env=env))
     assert world.recorded.configuration.env == (("HANDLER_EVENT", gets),)
-    assert ("so HANDLER_EVENT is mixed" in reply.message) is (gets == "mixed")
+    assert ("so HANDLER_EVENT is set to mixed" in reply.message) is (gets == "mixed")
 
 
 @cases(
@@ -165,7 +170,7 @@ def test_a_retry_that_names_a_place_leaves_the_first_code_and_its_runtime_behind
 def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
     world.fail_build(world.specify(code={"parser.py": CODE}))
     world.store.remove_contexts("")
-    with refused("send the specification again, with the code in spec.source", SourceNotFound):
+    with refused("no longer stored; resend the spec with the code in spec.source", SourceNotFound):
         world.start(retry=True)
 
 
@@ -194,7 +199,7 @@ def test_a_named_handler_stays_with_builds_retries_and_updates_and_returns_with_
     for event in (start(), start(retry=True, force=True), update, start(force=True)):
         assert called(world, event, app_py=APP + b"# edited") == "app.orders"
     world.ready()
-    with refused("app.orders is named as the handler… there is shop.py"):
+    with refused("the handler is set to app.orders… source files: shop.py"):
         called(world, start(), shop_py=APP)
     assert called(world, deploy(handler="")) == "shop.handler"
     assert called(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", "it follows its file"
@@ -227,7 +232,10 @@ def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(world):
         assert called(world, event, **own, server_py=b"serve(2)\n") is None
     assert called(world, world.build_start(), **own, parser_py=CODE) == "parser.handler"
     code = {**own, "go.mod": b"module shop\n", "orders/a.go": b"package orders\nfunc Handler(event any) {}\n"}
-    assert "own Dockerfile: no handler is named" in world.specify(code=code, handler=None).message
+    assert (
+        "project's Dockerfile, because no handler was specified or detected"
+        in world.specify(code=code, handler=None).message
+    )
     assert "Dockerfile" not in world.specify(code=code, handler="orders.Handler").message
 
 
@@ -240,7 +248,7 @@ def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specifi
     assert kind(world.build_start()) == events
     world.ready()
     world.services.earlier = "knative-lambda-builder-1"
-    with refused("a web application: the service's pod", ReplicaOutdated):
+    with refused("a web application: control plane pod", ReplicaOutdated):
         kind(world.build_start(), parser_py=b"app = Flask(__name__)\n")
     world.services.earlier = ""  # the upgrade has ended
     assert kind(world.build_start()) == ("web:parser.app", *web)
@@ -250,7 +258,7 @@ def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specifi
     answering = Configuration(http=True)
     declared = world.function_deploy(has_source=False, configuration=answering)
     assert kind(declared) == ("web:parser.handler", *web)
-    with refused("a durable function answers no requests"):
+    with refused("a durable function cannot serve HTTP requests"):
         world.specify(configuration=replace(answering, durable=Durable()))
 
 

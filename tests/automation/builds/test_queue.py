@@ -69,7 +69,7 @@ async def test_builds_wait_at_a_visible_place_or_are_refused_until_the_end_of_on
     assert (first.status, third.status, told["status"]) == ("started", "queued", "queued")
     assert told["job_name"] == third.fields["job_name"]
     assert told["queue"] == {"position": 2, "waiting": 2, "running": 1, "limit": 2}
-    with refused("2 are allowed", Saturated) as error:
+    with refused("of tenant tp1: 2 (limit 2)", Saturated) as error:
         start(world, "tp1/p9", id="again")
     assert error.value.retry_after
     assert not world.describe(FunctionId("tp1", "p9"))

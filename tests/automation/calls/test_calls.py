@@ -114,7 +114,7 @@ async def test_no_function_is_called_in_a_dry_run_nor_one_that_is_unknown_or_bei
 async def test_a_synchronous_call_of_a_function_that_never_started_fails_with_the_reason(world):
     failed = Rollout(policy=RolloutPolicy(), began_at=NOW, failure="no module named requests")
     world.state = replace(world.state, rollout=failed)
-    with pytest.raises(FunctionNotReady, match="acme/greeter does not work: no module named") as refused:
+    with pytest.raises(FunctionNotReady, match="acme/greeter is not healthy: no module named") as refused:
         await world.take()
     assert refused.value.retry_after is None, "waiting alone mends nothing"
     assert (await world.take("async")).status == "accepted", "it may work when its turn comes"
@@ -169,15 +169,25 @@ def ended_earlier(state):
     return pod
 
 
-LATE, KILLED = "the function did not answer within 19.5 s", a_pod(137, at=NOW.isoformat(), reason="OOMKilled")
+LATE, KILLED = (
+    "the function did not respond within 19.5 s",
+    a_pod(137, at=NOW.isoformat(), reason="OOMKilled"),
+)
 
 
 @cases(
     (None, ended_earlier("running"), 30, 504, "TIMEOUT_ERROR", LATE),
-    (None, ended_earlier("waiting"), 30, 504, "TIMEOUT_ERROR", "is not running again yet: exit code 3"),
-    (ANSWER, KILLED, -1, 504, "TIMEOUT_ERROR", "deadlineAt was over before the function could be called"),
+    (None, ended_earlier("waiting"), 30, 504, "TIMEOUT_ERROR", "has not restarted yet: exit code 3"),
+    (ANSWER, KILLED, -1, 504, "TIMEOUT_ERROR", "deadlineAt passed before the function could be invoked"),
     (ResponseWithheld("the answer is too long"), KILLED, 30, 500, "SYSTEM_ERROR", "the answer is too long"),
-    (CallBrokenOff("502"), KILLED, 30, 500, "RUNTIME_ERROR", f"function ended during this call: {MEMORY}"),
+    (
+        CallBrokenOff("502"),
+        KILLED,
+        30,
+        500,
+        "RUNTIME_ERROR",
+        f"function exited during this invocation: {MEMORY}",
+    ),
 )
 async def test_a_call_without_an_answer_is_told_the_reason(outcome, pod, left, status, code, message, world):
     world.functions.call, world.pods = Mock(side_effect=[outcome]), [pod]
@@ -213,7 +223,7 @@ async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
 @cases(
     (200, b"{}", ("succeeded", "", "")),
     (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
-    (500, b"oh", ("answered", "", "the function answered 500")),
+    (500, b"oh", ("answered", "", "the function returned 500")),
 )
 def test_an_answer_is_an_entry_of_its_run(status, body, entry):
     found = messages.as_entry(call(), FunctionAnswer(status=status, headers={}, body=body), NOW)
@@ -228,7 +238,7 @@ def test_an_answer_is_an_entry_of_its_run(status, body, entry):
 )
 def test_an_error_of_the_gateway_tells_whether_the_function_was_called(status, body, error):
     messages.refuse_gateway_error(NAME, response(status, body, **ANSWER.headers))  # the function's own
-    with pytest.raises(error, match=f"its gateway says {status}"):
+    with pytest.raises(error, match=f"the gateway returned {status}"):
         messages.refuse_gateway_error(NAME, response(status, body))
 
 
@@ -372,7 +382,7 @@ async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(end, data, e
 
 async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_is_paused(scheduler):
     scheduler.error = EventRefused("400")
-    with pytest.raises(InvalidEvent, match="does not take the end of c-1"):
+    with pytest.raises(InvalidEvent, match="did not accept the result of c-1"):
         await scheduler.report(run())
     for scheduler.error in (AWAY, AWAY, None):
         with pytest.raises(DependencyUnavailable):

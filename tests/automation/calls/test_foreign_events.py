@@ -123,9 +123,9 @@ async def test_events_of_an_answer_are_published_with_cause_and_third_party():
 @cases(
     (answer(MADE | {"type": "io.knative.lambda.command.service.delete"}), {}, InvalidEvent, "not allowed"),
     (answer(MADE | {"type": "network.notifi.lambda.build.start"}), {}, InvalidEvent, "not allowed in"),
-    (answer(MADE | {"type": 7}), {}, InvalidEvent, "not allowed in a function's answer"),
+    (answer(MADE | {"type": 7}), {}, InvalidEvent, "not allowed in a function's response"),
     *[(answer(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
-    (binary(hops="100"), {}, InvalidEvent, "in a circle"),
+    (binary(hops="100"), {}, InvalidEvent, "may be a loop"),
     (binary(), {"refusal": AWAY}, DependencyUnavailable, "away"),
     (binary(), {"refusal": EventRefused("400")}, InvalidEvent, "400"),
     (binary(), {"unknown": AWAY}, DependencyUnavailable, "away"),
@@ -192,14 +192,14 @@ def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(head
 
 
 @cases(
-    (named(type="order.paid"), "names no function"),
-    (named(source="shop"), "names no function"),
-    (named(source="network.notifi."), "names no function"),
-    (named(subject=""), "names no function"),
-    *[(named(invocation=text), "no JSON object") for text in ("[]", "{")],
-    (named(b"{"), "data cannot be read"),
-    (named(b"\xff", "text/plain"), "data cannot be read"),
-    (structured(data_base64="?"), "data cannot be read"),
+    (named(type="order.paid"), "does not identify a function"),
+    (named(source="shop"), "does not identify a function"),
+    (named(source="network.notifi."), "does not identify a function"),
+    (named(subject=""), "does not identify a function"),
+    *[(named(invocation=text), "not a JSON object") for text in ("[]", "{")],
+    (named(b"{"), "cannot read the event data"),
+    (named(b"\xff", "text/plain"), "cannot read the event data"),
+    (structured(data_base64="?"), "cannot read the event data"),
 )
 def test_what_names_no_function_or_holds_no_data_begins_no_run(message, why):
     with pytest.raises(InvalidEvent, match=why):

@@ -208,7 +208,7 @@ def test_a_run_is_repeated_with_the_limits_that_hold_now_though_its_beginning_wa
     assert (failed.state, world.run.state) == ("failed", "running")
     assert world.containers(SECOND)[0]["resources"]["limits"]["memory"] == "3Gi"
     world.state = replace(world.state, jobs=None)
-    with pytest.raises(FunctionNotReady, match="add `jobs` to its specification"):
+    with pytest.raises(FunctionNotReady, match="add `jobs` to its spec"):
         world.runs.retry(world.run, "ada")
 
 
@@ -239,8 +239,8 @@ def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
     (200, "[1]", "[1]", ""),
     (200, '{"result": 7}', "7", ""),
     (200, '{"result": {"body": NaN}}', "null", ""),
-    (500, '{"error": "text"}', "", "the function answered 500"),
-    (500, "[" * 5000, "", "the function answered 500"),
+    (500, '{"error": "text"}', "", "the function returned 500"),
+    (500, "[" * 5000, "", "the function returned 500"),
 )
 def test_a_job_ends_whatever_its_function_responds(status, body, result, message):
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}

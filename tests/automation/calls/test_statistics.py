@@ -98,7 +98,7 @@ async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(m
     assert await readers.of(HELLO) == 2
     monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.01)
     source.history = lambda function: answers.wait(10)
-    with pytest.raises(DependencyUnavailable, match="look again in a few seconds"):
+    with pytest.raises(DependencyUnavailable, match="computed; retry in a few seconds"):
         await readers.of(OTHER)
     (question,) = asyncio.all_tasks() - {asyncio.current_task()}
     question.cancel()  # as when the process ends

@@ -127,8 +127,11 @@ def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
         C: link('[{"type": "invoice.*"}, {"source": "shop"}]', ""),
         OTHERS: link('[{"type": "order.paid"}]', ""),
     }
-    answers = ["its answer invoice.made starts acme/c", "its answer paper.out starts no function"]
-    assert chains.told(A, links) == ["order.paid also starts acme/b", *answers]
+    answers = [
+        "the returned event invoice.made triggers acme/c",
+        "the returned event paper.out triggers no function",
+    ]
+    assert chains.told(A, links) == ["order.paid also triggers acme/b", *answers]
     assert link("spoilt", "") == link("", "[]") == link('[{"filters": [1]}]', "") == Link()
 
 

@@ -64,7 +64,7 @@ async def test_an_event_is_published_with_its_type_as_key_or_is_to_be_sent_again
     await Ingress(link, "events").take(event)
     sent, *place = link.publish.await_args.args
     assert (sent.body, place, link.drop.await_count) == (b"{}", ["events", "order.paid"], 0)
-    with pytest.raises(DependencyUnavailable, match="send it again"):
+    with pytest.raises(DependencyUnavailable, match="resend it"):
         await Ingress(link, "events").take(event)
     assert link.drop.await_count == 1, "the next event gets a new connection"
 

@@ -62,10 +62,10 @@ def test_letters_keep_any_body_and_content_type_under_a_valid_routing_key(body, 
 @cases(
     *[(partial(binary, **{name: text}), name) for name in EVENT for text in (None, "")],
     *[(partial(structured, body), "") for body in (b"", b"[]", b"{", b"\xff", b"17")],
-    (partial(binary, subject="s" * MAX_ATTRIBUTES_BYTES), f"{MAX_ATTRIBUTES_BYTES} are allowed"),
+    (partial(binary, subject="s" * MAX_ATTRIBUTES_BYTES), f"exceeds the limit of {MAX_ATTRIBUTES_BYTES}"),
 )
 def test_what_is_no_event_or_too_long_for_rabbitmq_is_refused_with_the_reason(make, said):
-    with pytest.raises(InvalidEvent, match="not a dead letter") as refused:
+    with pytest.raises(InvalidEvent, match="invalid dead letter") as refused:
         make()
     assert said in refused.value.details[0]
 
@@ -256,7 +256,7 @@ CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_i
 @cases(
     ({"call": CALL}, "shop/prices", "order.paid"),
     ({"call": {**CALL, "subject": "order 17"}}, "shop/prices", "order 17"),
-    ({"type": "io.knative.lambda.invoke.async", "subject": "shop/prices"}, "shop/prices", "call"),
+    ({"type": "io.knative.lambda.invoke.async", "subject": "shop/prices"}, "shop/prices", "invocation"),
     ({"type": "network.notifi.lambda.build.start", "subject": "a/b"}, "a/b", "build.start"),
     ({"type": "file.stored", "subject": "photos/1.png"}, "", "photos/1.png"),
     ({"type": None, "subject": None}, "", "an event without a type"),

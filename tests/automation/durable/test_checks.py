@@ -79,14 +79,14 @@ def inside(text):
 ORDER = code("charge mail ~cool ship")
 VERDICTS = {
     "the same": (ORDER, reading("id"), SHIPS),
-    "renamed": (ORDER, code("pay mail ~cool ship"), (BREAKS, 'step "charge" is step "pay" now')),
+    "renamed": (ORDER, code("pay mail ~cool ship"), (BREAKS, 'step "charge" is now step "pay"')),
     "added behind the wait": (ORDER, code("charge mail ~cool log ship"), (CONTINUES, 'step "log"')),
-    "removed": (ORDER, code("charge ~cool ship"), (BREAKS, 'step "mail" is wait "cool" now')),
+    "removed": (ORDER, code("charge ~cool ship"), (BREAKS, 'step "mail" is now wait "cool"')),
     "ends early": (ORDER, code("charge"), (SKIPS, 'wait "cool"')),
     "a new field": (ORDER, reading("currency"), (Kind.FAILS_LATER, "KeyError: 'currency'")),
-    "another kind": (ORDER, code("~charge mail ~cool ship"), (BREAKS, 'step "charge" is a wait now')),
+    "another kind": (ORDER, code("~charge mail ~cool ship"), (BREAKS, 'step "charge" is now a wait')),
     **{f"{count} branches": (parallel(3), parallel(count), (CONTINUES, 'step "s0"')) for count in (2, 3, 4)},
-    "another order": (parallel(3), parallel(3, first=1), (BREAKS, 'wait "w0" is wait "w1" now')),
+    "another order": (parallel(3), parallel(3, first=1), (BREAKS, 'wait "w0" is now wait "w1"')),
     "one at once": (parallel(3, at_once=3), parallel(3), (CONTINUES, 'step "s0"')),
     "a callback": (asks, asks, (CONTINUES, "")),
     "forgives": (forgives, forgives, SHIPS),
@@ -128,9 +128,9 @@ def test_steps_without_names_that_change_places_get_each_others_results_and_are_
 
 
 @cases(
-    ("name", "charge", "pay", 'step "charge" is step "pay" now'),
-    ("name", "charge", "undefined", 'step "charge" is a step without a name now'),
-    ("type", "STEP", "WAIT", 'step "charge" is a wait now'),
+    ("name", "charge", "pay", 'step "charge" is now step "pay"'),
+    ("name", "charge", "undefined", 'step "charge" is now an unnamed step'),
+    ("type", "STEP", "WAIT", 'step "charge" is now a wait'),
 )
 def test_the_sdk_for_javascript_tells_the_same_in_other_words(what, expected, got, told):
     run = Life().call_code(ORDER).run
@@ -183,9 +183,9 @@ async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
 
 @cases(
     ({"unfit": "too old"}, DURABLE, 60, "too old", [1]),
-    ({"functionName": "f"}, DURABLE, 60, "its image knows no replays", [1]),
-    (None, DURABLE, 0, "there was no time left", []),
-    (None, PLAIN, 60, "the newest revision is not durable", [1]),
+    ({"functionName": "f"}, DURABLE, 60, "the function's image does not support replays", [1]),
+    (None, DURABLE, 0, "the check timed out", []),
+    (None, PLAIN, 60, "the latest revision is not durable", [1]),
 )
 async def test_runs_that_are_not_checked_say_why(answer, newest, seconds, why, revisions, shop, monkeypatch):
     monkeypatch.setattr(checks, "SECONDS", seconds)
@@ -197,7 +197,7 @@ async def test_runs_that_are_not_checked_say_why(answer, newest, seconds, why, r
 async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):
     monkeypatch.setattr(checks, "MAX_BYTES", 50_000)
     shop.begin(b={"price": "5" * 20_000}, c={"price": "5" * 3000}, d={"price": "5" * 3000})
-    too_long = ("not checked", "what it has recorded is too long for a replay", 1, [1])
+    too_long = ("not checked", "its history is too large to replay", 1, [1])
     assert told(await shop.checks.check(SHIP)) == [(*SHIPS, 3, [1]), too_long]
 
 
@@ -205,5 +205,5 @@ async def test_a_check_needs_a_ready_revision(shop):
     shop.revision = ""
     with pytest.raises(FunctionUnknown):
         await shop.checks.check(FunctionId("acme", "nope"))
-    with pytest.raises(FunctionNotReady, match="not ready yet; ask again"):
+    with pytest.raises(FunctionNotReady, match="not ready yet; retry later"):
         await shop.checks.check(SHIP)

@@ -84,7 +84,7 @@ def test_a_function_deployed_after_its_deletion_has_none_of_the_old_runs(shop):
     stopped, second = ended(shop, first), ended(shop, begin(shop, "other data"))
     assert (stopped.status, stopped.error["ErrorType"]) == ("STOPPED", "FunctionDeleted")
     assert (second.result, begin(shop, "other data").id == second.id != first.id) == ('"other data"', True)
-    with pytest.raises(Refused, match="with another payload"):
+    with pytest.raises(Refused, match="with a different payload"):
         begin(shop, "more")
 
 
@@ -98,7 +98,7 @@ def runs(shop):
 async def test_a_callback_is_answered_with_any_text_or_with_an_error_in_json(shop, runs):
     one, other = begin(shop), begin(shop, id="e2")
     await runs.answer(asked(shop, one), "succeed", b"any text")
-    with pytest.raises(Refused, match="The error is no JSON"):
+    with pytest.raises(Refused, match="The error is not valid JSON"):
         await runs.answer(asked(shop, other), "fail", b"no")
     await runs.answer(asked(shop, other), "fail", b'{"ErrorMessage": "no"}')
     assert (ended(shop, one).result, ended(shop, other).error["ErrorMessage"]) == ('"any text"', "no")

@@ -50,7 +50,7 @@ def test_a_number_belongs_to_one_entry(journal, bucket):
     first, second = (entries.Journal(now=now).entries[0] for now in (1.0, 2.0))
     assert [journal.append("r1", 0, entry) for entry in (first, second, first)] == [True, False, True]
     bucket.create = lambda key, body: False
-    with pytest.raises(DependencyUnavailable, match="neither takes"):
+    with pytest.raises(DependencyUnavailable, match="but the object does not exist"):
         journal.append("r2", 0, first)
 
 
@@ -115,5 +115,5 @@ def test_open_runs_are_limited_for_each_function(bucket, monkeypatch):
     runs.add(longer, OpenRun(3, "c"))
     assert runs.revisions(function) == {2, 10}
     runs.require_room(longer)
-    with pytest.raises(Saturated, match="acme/order has 3 runs that have not ended"):
+    with pytest.raises(Saturated, match="acme/order has 3 unfinished runs"):
         runs.require_room(function)

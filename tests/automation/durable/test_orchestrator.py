@@ -214,7 +214,7 @@ def test_the_answer_of_a_long_call_is_kept_until_the_storage_is_back(replica, he
     executions.report("r1", calling(executions, held))
     executions.bucket.is_away = True
     goes_on.set()
-    until(lambda: "looked after again later" in caplog.text)
+    until(lambda: "failed to process a durable run; will retry" in caplog.text)
     executions.bucket.is_away = False
     assert (executions.wait("r1", 20).result, len(held.calls)) == ("true", 1)
 

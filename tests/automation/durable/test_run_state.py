@@ -80,7 +80,11 @@ def test_failed_calls_have_pauses_that_grow_and_the_fifth_in_a_row_ends_the_run(
 
 def test_a_call_that_nobody_ended_counts_as_failed():
     run = Journal().call("1").call("2").call("3").call("4").call("5").call("6").run
-    assert (run.status, "the service lost the call" in run.error["ErrorMessage"]) == ("FAILED", True)
+    assert (
+        run.status,
+        "the control plane lost track of the invocation, so its result is unknown"
+        in run.error["ErrorMessage"],
+    ) == ("FAILED", True)
 
 
 def test_waits_end_in_the_order_of_their_moments_and_time_never_goes_back():
@@ -159,10 +163,10 @@ def test_the_end_of_a_called_function_wakes_the_run_though_replicas_tell_it_twic
 
 
 @cases(
-    ([{"Type": "STEP"}], "Id: a text"),
-    ([7], "An update is an object"),
-    ([step(Error="no")], "An error is an object"),
-    ([step("START", options=[1])], "StepOptions is an object"),
+    ([{"Type": "STEP"}], "Id must be a string"),
+    ([7], "An update must be an object."),
+    ([step(Error="no")], "An error must be an object"),
+    ([step("START", options=[1])], "StepOptions must be an object"),
     ([update("WAIT", "SUCCEED")], "Invalid action 'SUCCEED'"),
     ([update("WAIT", "START")], "WaitSeconds: 0 is not allowed"),
     ([wait(366 * 86400 + 1)], "is not allowed; allowed: 1 to"),

@@ -66,7 +66,7 @@ def test_steps_are_followed_by_their_parts_and_of_many_those_that_succeeded_are_
 def test_a_step_is_found_by_its_name_or_the_beginning_of_its_id():
     run = working(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
     assert [runs.operation_of(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
-    with pytest.raises(Refused, match=r"no step 'third'; it has: first, .*second"):
+    with pytest.raises(Refused, match=r"no step 'third'; named steps: first, .*second"):
         runs.operation_of(run, "third")
 
 
@@ -74,7 +74,7 @@ def test_a_callback_is_found_by_its_step_and_has_to_be_named_among_several():
     one, two = working(*ASKED).run, working(*ASKED, callback("d") | {"Name": "other"}).run
     assert {runs.callback_of(one, said).id for said in ("", "approval", "w", "c", ASKED[1]["Name"])} == {"c"}
     assert runs.callback_of(two, "other").id == "d"
-    with pytest.raises(Refused, match="waits for 2 answers: name one of approval, other"):
+    with pytest.raises(Refused, match="is waiting for 2 callbacks; specify one of approval, other"):
         runs.callback_of(two, "")
 
 
@@ -108,7 +108,7 @@ def test_a_placeholder_says_what_it_stands_for_and_who_sees_that():
     whole, other, cut = hidden(f"{CALLBACK} {callback_id(RUN, 'other', 's')} {CALLBACK[:-40]}").split()
     assert (whole[:-8], whole == cut != other) == ("hidden-callback-id-", True)
     assert hidden(TOKEN)[:-8] == hidden(checkpoint_token(RUN, UUID, 12))[:-8] == "hidden-checkpoint-token-"
-    with pytest.raises(Refused, match=r"hidden-callback-id-.* tokens with the right `operate` are shown it"):
+    with pytest.raises(Refused, match=r"hidden-callback-id-.* requires the `operate` permission"):
         run_of_callback(whole)
 
 

@@ -58,9 +58,12 @@ def test_types_that_are_served_become_their_events(name):
 
 
 @cases(*sorted(NOT_SERVED), "build.start", START + ".reply", long="x" * 1024)
-def test_other_types_are_refused_as_the_platforms_own_or_with_the_known_ones(name):
+def test_other_types_are_rejected_with_the_reason_and_the_accepted_types(name):
     is_own = name in NOT_SERVED
-    with refused("is sent by the platform only" if is_own else f"is not known; allowed: {START}") as error:
+    reason = "the platform sends it but does not accept it" if is_own else "is not a known event type"
+    if name.endswith(("build.progressing", "service.scaled", "audit.access")):
+        reason = "is reserved: the platform neither accepts nor sends it (see … instead)"
+    with refused(f"{reason}; allowed: {START}") as error:
         read(name, IDS)
     assert (len(error.value.message) < 2000, label(name)) == (True, name if is_own else "unknown")
 
@@ -137,7 +140,7 @@ def test_ids_that_are_no_label_values_are_refused(values):
 
 V1 = {"buildId": "b-1", "thirdPartyId": "acme", "parserId": "greeter", "contextId": "c", "more": [1]}
 V2 = {"buildId": "b-1", "organizationId": "acme", "parserId": "greeter", "contextId": "c", "more": [1]}
-VERSIONS, URI = TYPES[START].versions, "allowed: none, or a URI whose last part is"
+VERSIONS, URI = TYPES[START].versions, "allowed: no dataschema, or a URI whose last path segment is"
 
 
 def test_data_is_converted_from_one_version_to_another_and_means_the_same():
@@ -157,8 +160,8 @@ def test_data_is_converted_from_one_version_to_another_and_means_the_same():
     (START, {**V2, "priority": "asap"}, "x/v2.0", ["is not allowed; allowed: low, normal, high, urgent"]),
     (START, IDS, f"x/schemas/{START}/v3.0", [f"{URI} v0 or v1.0 or v2.0"]),
     *((START, IDS, one, [f"{URI} v0 or v1.0 or v2.0"]) for one in ("x/v3.0", "urn:x")),
-    (JOB, IDS, f"http://x/schemas/{JOB}/v2.0", [f"no known version; {URI} v1.0"]),
-    (LEGACY + "service.delete", IDS, f"http://x/schemas/{JOB}/v1.0", ["describes another type"]),
+    (JOB, IDS, f"http://x/schemas/{JOB}/v2.0", [f"does not name a known version; {URI} v1.0"]),
+    (LEGACY + "service.delete", IDS, f"http://x/schemas/{JOB}/v1.0", ["describes a different event type"]),
 )
 def test_data_is_held_to_the_version_that_it_names(kind, data, schema, told):
     found = problems(kind, data, dataschema=schema)
@@ -238,7 +241,7 @@ FINDING, SHA = {"id": "CVE-1", "package": "openssl", "severity": "HIGH"}, "sha25
 
 @cases(
     (START, "s3_bucket", ["ab", "a" * 64, "Upper-case", "a..b", "../etc", 5], "3 to 63"),
-    (START, "s3_bucket", ["127.0.0.1"], "no IP address"),
+    (START, "s3_bucket", ["127.0.0.1"], "and not an IP address"),
     (START, "s3_prefix", ["", "a" * 1025, "ä" * 513], "1 to 1024 bytes"),
     (START, "s3_prefix", ["/etc/passwd"], "relative"),
     (START, "s3_prefix", ["global/../../secret", "..", "a..b"], "without '..'"),
@@ -266,10 +269,14 @@ def test_a_bad_field_is_refused_by_name_with_what_is_allowed(kind, field, values
 
 @cases(
     (START, {"language": "python", "runtime": "nodejs20"}, '"nodejs20" is not allowed; allowed: python3.8, '),
-    (START, {"organizationId": "other"}, 'organizationId: "other" contradicts third_party_id "acme"; send'),
-    (START, {"force_rebuild": True, "force": 1}, "contradicts"),
-    (COMMAND, dict.fromkeys(IDS), "data.third_party_id or a subject `third-party/parser` say it too"),
-    (COMPLETE, {"image_uri": f"f@{DIGEST}", "image_digest": SHA}, "contradicts image_uri"),
+    (
+        START,
+        {"organizationId": "other"},
+        'organizationId: "other" conflicts with third_party_id "acme"; send',
+    ),
+    (START, {"force_rebuild": True, "force": 1}, "conflicts with"),
+    (COMMAND, dict.fromkeys(IDS), "data.third_party_id or the subject `tenant/function`"),
+    (COMPLETE, {"image_uri": f"f@{DIGEST}", "image_digest": SHA}, "conflicts with image_uri"),
     *((COMPLETE, {"scan": one}, "is not allowed; allowed: an object") for one in (1, [])),
     (COMPLETE, scan(status="done"), 'status: "done" is not allowed; allowed: complete, failed'),
     (COMPLETE, {"scan": {}}, "status: missing"),
@@ -278,9 +285,16 @@ def test_a_bad_field_is_refused_by_name_with_what_is_allowed(kind, field, values
     (COMPLETE, scan(findings=[FINDING] * 21), "allowed: a list of at most 20 objects"),
     (COMPLETE, scan(findings=[None]), "scan.findings: null is not allowed; allowed: an object"),
     (CALL, {"payload": 1, "metadata": {"deadlineAt": "soon"}}, 'metadata.deadlineAt: "soon" is not allowed'),
-    (CALL, {"payload": "?", "isBase64Encoded": True}, 'payload: "?" is no base64'),
-    *((CALL, CALLED | {"payload": one, "isBase64Encoded": True}, "is no base64") for one in ({"a": 1}, None)),
-    (JOB, {"payload": "x" * 65_536}, "allowed: 65536; store them, and send where"),
+    (CALL, {"payload": "?", "isBase64Encoded": True}, 'payload: "?" is not valid base64'),
+    *(
+        (CALL, CALLED | {"payload": one, "isBase64Encoded": True}, "is not valid base64")
+        for one in ({"a": 1}, None)
+    ),
+    (
+        JOB,
+        {"payload": "x" * 65_536},
+        "exceeds the limit of 65536; write the data to storage and send its location",
+    ),
 )
 def test_fields_that_do_not_fit_together_or_have_a_bad_part_are_refused(kind, fields, told):
     assert told in problems(kind, whole(kind, **fields))[0]

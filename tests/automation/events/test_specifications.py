@@ -165,58 +165,76 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
 
 
 @cases(
-    ({"source": {"type": "s3"}}, "spec.source.s3: missing; type s3 needs its block"),
+    ({"source": {"type": "s3"}}, "spec.source.s3: missing; required for type s3"),
     ({"source": {"type": "ftp"}}, f'spec.source.type: "ftp" {BAD} s3, minio, inline'),
-    ({"source": {**SPEC["source"], "inline": {}}}, "spec.source.inline: is not known; allowed: type, s3"),
-    (source("git", url="x"), "spec.source.type: git is not served here; "),
-    (source("gcs", url="x"), "spec.source.type: gcs is not served here; "),
+    ({"source": {**SPEC["source"], "inline": {}}}, "spec.source.inline: unknown field; allowed: type, s3"),
+    (source("git", url="x"), "spec.source.type: git is not supported; "),
+    (source("gcs", url="x"), "spec.source.type: gcs is not supported; "),
     ({"runtime": {"version": "3.13"}}, "spec.runtime.language: missing; send one of python, nodejs, go"),
     ({"runtime": {"language": "cobol", "version": "1"}}, 'language: "cobol" is not allowed'),
-    ({"runtime": PYTHON | {"version": 3.1}}, "3.15; write it in quotes, as a number loses its last zero"),
+    (
+        {"runtime": PYTHON | {"version": 3.1}},
+        "3.15; quote the version, because a number loses its trailing zero",
+    ),
     *((handler(name), "spec.runtime.handler: ") for name in NO_HANDLERS),
-    ({"scaling": {"minReplicas": 11}}, "spec.scaling.minReplicas: 11 is more than maxReplicas 10"),
-    ({"scaling": {"maxReplica": 11}}, "spec.scaling.maxReplica: is not known; allowed: minReplicas"),
-    ({"resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "1G"}}}, "more than the limit 1G"),
+    ({"scaling": {"minReplicas": 11}}, "spec.scaling.minReplicas: 11 is greater than maxReplicas 10"),
+    ({"scaling": {"maxReplica": 11}}, "spec.scaling.maxReplica: unknown field; allowed: minReplicas"),
+    (
+        {"resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "1G"}}},
+        "is greater than the limit 1G",
+    ),
     (resources("limits", cpu="0m"), 'cpu: "0m" is not allowed'),
     (resources("limits", cpu="0.000"), 'cpu: "0.000" is not allowed'),
-    (resources("limits", cpu=0), f"cpu: 0 {BAD} a quantity of cpu"),
+    (resources("limits", cpu=0), f"cpu: 0 {BAD} a CPU quantity"),
     (resources("limits", cpu=True), "cpu: true is not allowed"),
     (resources("limits", memory=0.5), "memory: 0.5 is not allowed"),
-    *((resources("limits", memory=one), "bytes; give a unit, such as 512Mi") for one in (512, "512", "512k")),
+    *((resources("limits", memory=one), "bytes; add a unit, such as 512Mi") for one in (512, "512", "512k")),
     ({"env": "A=1"}, 'spec.env: "A=1" is not allowed'),
-    ({"env": {"A": 5}}, f'A: 5 {BAD} text without NUL; write it in quotes, "5"'),
-    *(({"env": {name: "1"}}, f"spec.env: {name} is the platform's own; choose another name") for name in OWN),
-    ({"env": [secret("DURABLE")]}, "spec.env: DURABLE is the platform's own; choose another name"),
-    ({"env": [{"name": "A"}, {"name": "A"}]}, "spec.env: A is there twice"),
+    ({"env": {"A": 5}}, f'A: 5 {BAD} a string without NUL characters; quote the value: "5"'),
+    *(
+        ({"env": {name: "1"}}, f"spec.env: {name} is reserved by the platform; choose another name")
+        for name in OWN
+    ),
+    ({"env": [secret("DURABLE")]}, "spec.env: DURABLE is reserved by the platform; choose another name"),
+    ({"env": [{"name": "A"}, {"name": "A"}]}, "spec.env: duplicate variable A"),
     ({"env": {"HANDLER_EVENT": "all"}}, f'HANDLER_EVENT: "all" {BAD} data, mixed'),
     ({"env": [{"name": "HANDLER_EVENT"}]}, "spec.env.HANDLER_EVENT: null is not allowed"),
-    ({"env": {f"A{number}": "" for number in range(101)}}, "101 variables are too many; allowed: 100"),
-    ({"env": [secret("A", "pulumi")]}, f'"pulumi" {BAD} the name of a Secret that begins with function-'),
-    ({"env": [{"name": "A", "valueFrom": {"fieldRef": {}}}]}, "spec.env.A.valueFrom.fieldRef: is not known"),
+    ({"env": {f"A{number}": "" for number in range(101)}}, "101 variables exceed the limit of 100"),
+    (
+        {"env": [secret("A", "pulumi")]},
+        f'"pulumi" {BAD} the name of a function Secret, which starts with function-',
+    ),
+    ({"env": [{"name": "A", "valueFrom": {"fieldRef": {}}}]}, "spec.env.A.valueFrom.fieldRef: unknown field"),
     ({"schedules": {}}, f"spec.schedules: an object {BAD} a list of objects"),
     ({"schedules": [schedule("60 * * * *")]}, f'schedule: "60 * * * *" {BAD} a cron'),
-    ({"schedules": [schedule(timeZone="Europe/Nowhere")]}, "allowed: the name of a time zone"),
-    ({"schedules": [schedule(timezone="UTC")]}, "spec.schedules.timezone: is not known; allowed: name,"),
-    ({"schedules": [schedule(), schedule()]}, "spec.schedules: a is there twice"),
-    ({"schedules": [schedule(payload="x" * 20_000)]}, "spec.schedules: too much; at most 20 schedules"),
+    ({"schedules": [schedule(timeZone="Europe/Nowhere")]}, "allowed: a time zone name"),
+    ({"schedules": [schedule(timezone="UTC")]}, "spec.schedules.timezone: unknown field; allowed: name,"),
+    ({"schedules": [schedule(), schedule()]}, "spec.schedules: duplicate schedule name a"),
+    (
+        {"schedules": [schedule(payload="x" * 20_000)]},
+        "spec.schedules: too large; allowed: at most 20 schedules",
+    ),
     *((rollout(steps=one), "spec.rollout.steps: a list is not allowed") for one in ([50, 10], [True], [0])),
-    (rollout(steps=[10], percent=10), "spec.rollout: percent and steps are both there; send one of them"),
-    (rollout(failures={"minCalls": 5}), "spec.rollout.failures.percent: missing; send how many of a"),
-    ({"canary": [50, 10]}, f"spec.canary: a list {BAD} percents from 1 to 99, rising"),
+    (
+        rollout(steps=[10], percent=10),
+        "spec.rollout: percent and steps are mutually exclusive; send only one of them",
+    ),
+    (rollout(failures={"minCalls": 5}), "spec.rollout.failures.percent: missing; send the percentage of a"),
+    ({"canary": [50, 10]}, f"spec.canary: a list {BAD} increasing percentages from 1 to 99"),
     ({"connections": "mail"}, f'spec.connections: "mail" {NO_NAMES}'),
     ({"connections": ["db", "Mail"]}, f'spec.connections: "Mail" {NO_NAMES}'),
     ({"connections": False}, f"spec.connections: false {NO_NAMES}"),
     ({"durable": True}, f"durable: true {BAD} an object"),
-    ({"http": {"tokenFrom": "TOKEN"}}, "spec.http: only callers from the internet show tokens"),
+    ({"http": {"tokenFrom": "TOKEN"}}, "spec.http: token and signature authentication apply only to public"),
     ({"http": {"public": True, "tokenFrom": "a b"}}, f'spec.http.tokenFrom: "a b" {BAD}'),
-    ({"jobs": {"devices": {"gpu": 1}}}, "allowed: the name of a node's extended resource, such as amd"),
+    ({"jobs": {"devices": {"gpu": 1}}}, "allowed: an extended resource name, such as amd"),
     ({"jobs": {"nodeSelector": {"a b": "c"}}}, "spec.jobs.nodeSelector: an object is not allowed"),
-    ({"on": 5}, f"spec.on: 5 {BAD} a list of types"),
-    ({"on": [{}]}, "spec.on[0]: names no events; send type, source, subject or filters"),
-    ({"on": ["*.paid"]}, "'*' stands at the end, for any rest; filters can do more"),
-    ({"on": [{"filters": [{"like": {}}]}]}, "like is no filter; allowed: exact, prefix, suffix"),
-    ({"on": ["a"] * 21}, "spec.on: too much; at most 20 entries"),
-    ({"on": [5]}, f"spec.on[0]: 5 {BAD} a type, or an object"),
+    ({"on": 5}, f"spec.on: 5 {BAD} a list of event types"),
+    ({"on": [{}]}, "spec.on[0]: does not select any events; send type, source, subject or filters"),
+    ({"on": ["*.paid"]}, "'*' is valid only at the end, as a prefix match; for other patterns, use"),
+    ({"on": [{"filters": [{"like": {}}]}]}, "unknown filter like; allowed: exact, prefix, suffix"),
+    ({"on": ["a"] * 21}, "spec.on: too large; allowed: at most 20 entries"),
+    ({"on": [5]}, f"spec.on[0]: 5 {BAD} an event type or an object"),
     ({"on": [{"filters": 5}]}, f"spec.on[0].filters: 5 {BAD} a list of filters"),
     ({"calls": {"mask": 5}}, f"spec.calls.mask: 5 {BAD} a list of"),
     (source("inline", code="1") | {"runtime": {}}, "spec.runtime.language: missing"),
@@ -255,7 +273,9 @@ def test_variables_are_measured_in_bytes(character):
     assert read({"env": {"A": most}}).configuration.env == (("A", most),)
     for env in ({"A": most + character}, {"A": most, "B": character}):
         (found,) = problems({"env": env})
-        assert found.startswith(f"spec.env: the values have {65536 + size} bytes in UTF-8; allowed: 65536")
+        assert found.startswith(
+            f"spec.env: the values total {65536 + size} bytes in UTF-8, which exceeds the limit of 65536"
+        )
 
 
 def test_quantities_are_numbers_of_cores_and_of_bytes():
@@ -268,18 +288,22 @@ SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"
 
 
 @cases(
-    ({"env": {"GONE": "1", "SAME": "1"}}, {"env": {"SAME": "1"}}, "variables: GONE goes"),
-    ({"env": {"MODE": "slow"}}, {"env": {"MODE": "fast"}}, "variables: MODE is fast instead of slow"),
-    ({}, {"env": [secret("KEY")]}, "variables: KEY is new: entry k of Secret function-a"),
-    ({}, {"scaling": {"maxReplicas": 50}}, "settings: instances at most: 50 instead of 10"),
-    ({}, resources("limits", memory="1Gi"), "settings: memory of an instance at most: 1Gi instead of 512Mi"),
-    ({}, {"timeoutSeconds": 9}, "settings: seconds for a call at most: 9 instead of the platform's default"),
-    ({}, rollout(percent=10), "settings: later revisions get 10 %, then all traffic"),
-    ({}, {"schedules": [schedule(timeZone="Europe/Berlin")]}, "schedules: a is new: @daily in Europe/Berlin"),
-    (DAILY, {}, "schedules: a ends"),
-    (DAILY, {"schedules": [schedule(payload=1)]}, "schedules: a calls with 1 instead of null"),
-    ({}, {"on": [SHOP]}, 'events: a or b from shop with {"cesql": "EXISTS vip"} starts it'),
-    ({"on": ["order.sent", "same"]}, {"on": ["same"]}, "events: order.sent does not start it any more"),
+    ({"env": {"GONE": "1", "SAME": "1"}}, {"env": {"SAME": "1"}}, "variables: GONE is removed"),
+    ({"env": {"MODE": "slow"}}, {"env": {"MODE": "fast"}}, "variables: MODE changes from slow to fast"),
+    ({}, {"env": [secret("KEY")]}, "variables: KEY is added: key k of Secret function-a"),
+    ({}, {"scaling": {"maxReplicas": 50}}, "settings: maximum replicas changes from 10 to 50"),
+    ({}, resources("limits", memory="1Gi"), "settings: memory limit changes from 512Mi to 1Gi"),
+    ({}, {"timeoutSeconds": 9}, "settings: timeout in seconds changes from the platform default to 9"),
+    ({}, rollout(percent=10), "settings: new revisions receive 10%, then all traffic"),
+    (
+        {},
+        {"schedules": [schedule(timeZone="Europe/Berlin")]},
+        "schedules: a is added: @daily in Europe/Berlin",
+    ),
+    (DAILY, {}, "schedules: a is removed"),
+    (DAILY, {"schedules": [schedule(payload=1)]}, "schedules: the payload of a changes from null to 1"),
+    ({}, {"on": [SHOP]}, 'events: subscribes to a or b from shop matching {"cesql": "EXISTS vip"}'),
+    ({"on": ["order.sent", "same"]}, {"on": ["same"]}, "events: unsubscribes from order.sent"),
 )
 def test_a_plan_lists_what_changes_of_a_specification_and_nothing_else(old, new, line):
     deployments = (replace(worlds.deployment(), configuration=read(one).configuration) for one in (old, new))

@@ -18,19 +18,19 @@ EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
 
 
 @cases(
-    ({}, "a filter is an object with one of exact, prefix, suffix, all, any, not, cesql, sql"),
-    ({"regex": {}}, "regex is no filter"),
-    ({"all": []}, "all takes a list of filters"),
-    ({"exact": {"Type": "a"}}, "'Type' is no attribute"),
-    ({"prefix": {"type": ""}}, "prefix.type takes a text that is not empty"),
-    ({"cesql": "type = 'a' AND"}, "cesql: …the end at character 15, where a value is expected"),
-    ({"cesql": "type == 'a'"}, "'=' at character 7, where a value is expected"),
-    ({"cesql": "type 'a'"}, "\"'a'\" at character 6, where an operator is expected"),
-    ({"cesql": "type = `a`"}, "at character 8 is not understood"),
-    ({"cesql": "lenght(type) = 1"}, "there is no function LENGHT"),
+    ({}, "a filter must be an object with one of the keys exact, prefix, suffix, all, any, not, cesql, sql"),
+    ({"regex": {}}, "unknown filter regex"),
+    ({"all": []}, "all must be a list of filters"),
+    ({"exact": {"Type": "a"}}, "'Type' is not a valid attribute name"),
+    ({"prefix": {"type": ""}}, "prefix.type must be a non-empty string"),
+    ({"cesql": "type = 'a' AND"}, "cesql: expected a value at character 15, found the end of the expression"),
+    ({"cesql": "type == 'a'"}, "expected a value at character 7, found '='"),
+    ({"cesql": "type 'a'"}, "expected an operator at character 6, found \"'a'\""),
+    ({"cesql": "type = `a`"}, "unexpected '`a`' at character 8"),
+    ({"cesql": "lenght(type) = 1"}, "unknown function LENGHT"),
     ({"cesql": "(" * 200 + "1" + ")" * 200}, "nested too deeply"),
-    ({"cesql": "order_id = 1"}, "an attribute's name is expected"),
-    ({"cesql": "ttl < 4294967296"}, "integers have 32 bits"),
+    ({"cesql": "order_id = 1"}, "expected an attribute name"),
+    ({"cesql": "ttl < 4294967296"}, "for a 32-bit integer"),
 )
 def test_a_filter_that_is_none_is_refused_with_the_place_and_what_is_allowed(given, problem):
     with refused(problem, InvalidFilter):
@@ -101,11 +101,11 @@ def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, aft
 
 @cases(
     *((text, "", "expected 5 to 6 fields") for text in ("", "* * * *", "@every 1h", "0 0 3 * * * 2026")),
-    ("60 * * * *", "", "not within 0 to 59"),
-    ("x * * * *", "", "not within 0 to 59"),
-    ("* * * * 7", "", "not within 0 to 6"),
-    ("5-1 * * * *", "", "not within"),
-    ("*/0 * * * *", "", "no number, name or range"),
+    ("60 * * * *", "", "not between 0 and 59"),
+    ("x * * * *", "", "not between 0 and 59"),
+    ("* * * * 7", "", "not between 0 and 6"),
+    ("5-1 * * * *", "", "not between"),
+    ("*/0 * * * *", "", "not a number, name or range"),
     ("* * * * *", "Europe/Nowhere", "unknown time zone Europe/Nowhere"),
 )
 def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, zone, why):

@@ -151,7 +151,7 @@ def test_an_object_of_somebody_else_is_left_alone_also_in_the_place_of_one_of_ou
     for _ in range(2):
         with pytest.raises(DeployFailed) as error:
             site.up(a="1", b="1")
-        assert "n/b: it already exists, and this function has not created it" in error.value.details[0]
+        assert "n/b: it already exists and is not owned by this function" in error.value.details[0]
     with pytest.raises(DeployFailed):
         site.up(a="2")
     site.up()
@@ -288,12 +288,12 @@ def test_earlier_states_are_kept_unless_the_storage_does(versions, history, file
 
 @cases(
     (b'{"version": 5, "checkpoint": {"latest": {"resources": []}}}', "version 5"),
-    (b'{"version": 3, "check', "is no checkpoint"),
-    (b"[]", "is no checkpoint"),
+    (b'{"version": 3, "check', "is not a valid checkpoint"),
+    (b"[]", "is not a valid checkpoint"),
 )
 def test_a_state_that_is_not_understood_is_left_as_it_is(state, why, site):
     site.storage.backend.write(REF.checkpoint_key, state)
-    with refused(f"{why}… beside it as .bak", DeployFailed):
+    with refused(f"{why}… in the .bak file next to it", DeployFailed):
         site.up(a="1")
     assert site.storage.backend.read(REF.checkpoint_key) == state
 

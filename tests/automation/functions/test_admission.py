@@ -44,11 +44,11 @@ def test_images_come_from_allowed_registries_and_not_of_others_code(name, usuall
 @cases(
     ("", f"{REPOSITORY}:by-hand", f"{REPOSITORY}:by-hand"),
     ("own", f"{REPOSITORY}:tp1-parser1-0123abcd@{DIGEST}", f"{REPOSITORY}:tp1-parser1-0123abcd"),
-    ("own", f"{REPOSITORY}:bank-risk-0123abcd", "push images of your own to another repository"),
-    ("own", f"{REPOSITORY}@{DIGEST}", "push images of your own to another repository"),
-    ("", "elsewhere.test/knative-lambdas:x", "is not in registry"),
-    ("", "registry.test/other:x", "is not in registry"),
-    ("", f"{REPOSITORY}-evil:x", "is not in registry"),
+    ("own", f"{REPOSITORY}:bank-risk-0123abcd", "push your own images to another repository"),
+    ("own", f"{REPOSITORY}@{DIGEST}", "push your own images to another repository"),
+    ("", "elsewhere.test/knative-lambdas:x", "is not in the platform's repository registry"),
+    ("", "registry.test/other:x", "is not in the platform's repository registry"),
+    ("", f"{REPOSITORY}-evil:x", "is not in the platform's repository registry"),
 )
 def test_a_result_without_a_build_brings_only_an_image_that_may_be_its_functions(place, image, told):
     with refused("" if told.startswith(REPOSITORY) else told):
@@ -64,25 +64,37 @@ def reaching(*connections):
     return configure(connections=connections)
 
 
-ALLOWED = "is not allowed; allowed: Secrets of third party acme, whose names begin with function-acme-"
+ALLOWED = "is not allowed; allowed: Secrets of tenant acme, whose names start with function-acme-"
 NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
 
 
 @cases(
     (secret("function-other-token"), settings(), ""),
     (secret("function-acme-token"), STRICT, ""),
-    (secret("function-other-x"), STRICT, f"spec.env.TOKEN: the Secret 'function-other-x' {ALLOWED}"),
+    (secret("function-other-x"), STRICT, f"spec.env.TOKEN: Secret 'function-other-x' {ALLOWED}"),
     (secret("function-acmeeu.12345678-x"), STRICT, ALLOWED),
     (secret("function-acme"), STRICT, ALLOWED),
     (reaching("orders-db", "acme", "functions"), STRICT, ""),
-    (reaching("a", "bank"), STRICT, "a, bank is not known here; known: functions, acme, orders-db;"),
+    (reaching("a", "bank"), STRICT, "unknown connection a, bank; available: functions, acme, orders-db;"),
     (reaching("mail"), replace(STRICT, environment="local"), ""),
-    (deploy(image="m.test/other/x:1"), STRICT, "allowed: images of registry.test, ghcr.io/us/, m.test/ours"),
+    (
+        deploy(image="m.test/other/x:1"),
+        STRICT,
+        "allowed: images from registry.test, ghcr.io/us/, m.test/ours",
+    ),
     (deploy(source_endpoint="minio.test:9000"), STRICT, ""),
-    (deploy(source_endpoint="minio.evil:9000"), STRICT, "this platform's storage, http://minio.test:9000"),
+    (deploy(source_endpoint="minio.evil:9000"), STRICT, "the platform's storage (http://minio.test:9000"),
     (NIGHTLY, STRICT, ""),
-    (NIGHTLY, settings(triggers=False), "spec.schedules: this environment has no Knative Eventing"),
-    (configure(failures=FailureLimit(percent=99)), STRICT, "spec.rollout.failures: calls are not counted"),
+    (
+        NIGHTLY,
+        settings(triggers=False),
+        "spec.schedules: schedules require Knative Eventing (PingSource), which this",
+    ),
+    (
+        configure(failures=FailureLimit(percent=99)),
+        STRICT,
+        "spec.rollout.failures: this environment has no invocation metrics; remove the setting",
+    ),
     (configure(failures=FailureLimit(percent=100)), STRICT, ""),
 )
 def test_a_specification_needs_an_environment_that_has_and_allows_what_it_names(event, environment, problem):

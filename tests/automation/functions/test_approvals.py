@@ -167,14 +167,16 @@ def told(after=GROWN, before=GROWN, planned=NOTHING, code=None):
 
 
 POLICY = RolloutPolicy(steps=(10, 50), pause_seconds=600, failures=FailureLimit(percent=5))
-ALL, TENTH = (f"traffic: revision 4 takes {one} traffic from revision" for one in ("all", "10 % of the"))
-IN_STEPS = "then 50 %, then all, 10 minutes each; it goes back by itself if too many calls fail"
-DELETES, CANCELS = "deletes: the function, with revision 3", "its runs that wait are cancelled, others go on"
+ALL, TENTH = (f"traffic: revision 4 receives {one} traffic from revision" for one in ("all", "10% of"))
+IN_STEPS = (
+    "then 50%, then 100%, 10 minutes per step; it is rolled back automatically if too many invocations fail"
+)
+DELETES, CANCELS = "deletes: the function (revision 3)", "queued runs are cancelled, and running ones finish"
 FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, build=worlds.build("v4"))
 RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
-CONTINUED = "runs: durable runs end on the revision where they began: 1 on revision 1, 40 on revision 2"
-GIVEN_UP = "replaces: build build-1, which is given up"
-BACK = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
+CONTINUED = "runs: durable runs finish on the revision they started on: 1 on revision 1, 40 on revision 2"
+GIVEN_UP = "replaces: build build-1, which is aborted"
+BACK = "back to: revision 1, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
 EXPLAINED = replace(GROWN.previous[0], reason="ticket 42")
 ADAS = replace(GROWN, previous=(EXPLAINED,), authors=(Author(revision=1, name="Ada"),))
 NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus.SUCCEEDED)
@@ -183,18 +185,21 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
 @cases(
     ({"after": fourth()}, [f"{ALL} 3"]),
     ({"after": fourth({"percent": 10, "steps": (50,), "policy": POLICY})}, [f"{TENTH} 3, {IN_STEPS}"]),
-    ({"after": fourth({"percent": 10})}, [f"{TENTH} 3, then all, as you promote it"]),
-    ({"after": fourth({"stable": 2})}, [f"{ALL} 2", "traffic: revision 3 gets no more of it"]),
+    ({"after": fourth({"percent": 10})}, [f"{TENTH} 3, then 100%, promoted manually"]),
+    ({"after": fourth({"stable": 2})}, [f"{ALL} 2", "traffic: revision 3 receives no more traffic"]),
     ({"after": fourth(restored=1), "before": ADAS}, [f"{ALL} 3", BACK]),
-    ({"after": FIRST, "before": worlds.absent()}, ["traffic: revision 1, the first one, takes all traffic"]),
+    (
+        {"after": FIRST, "before": worlds.absent()},
+        ["traffic: revision 1 (the first revision) receives all traffic"],
+    ),
     ({"after": worlds.deleted()}, [DELETES]),
-    ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS} to their end"]),
+    ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS}"]),
     ({"after": worlds.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
     ({"planned": RUNS}, [CONTINUED]),
     ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [GIVEN_UP]),
     ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),
-    ({"planned": plan(step(kind="Job"))}, ["objects: Job i: the platform writes them anew"]),
-    ({"planned": CONFIG}, ["objects: ConfigMap i: the platform writes them anew"]),
+    ({"planned": plan(step(kind="Job"))}, ["objects: Job i: reapplied by the platform"]),
+    ({"planned": CONFIG}, ["objects: ConfigMap i: reapplied by the platform"]),
 )
 def test_a_summary_says_what_becomes_of_traffic_builds_runs_and_objects(change, lines):
     assert [line.rstrip("!") for line in told(**change)] == lines
@@ -207,8 +212,8 @@ BINARY = FileChange(path="b.bin", change="new", lines=None)
 @cases(
     ({"files": (EDITED, BINARY)}, "2 files, +2 \N{MINUS SIGN}1: a.py, b.bin (new, lines not compared)"),
     ({"files": (EDITED,) * 7}, "7 files, +14 \N{MINUS SIGN}7: a.py, a.py, a.py, a.py, a.py and 2 more"),
-    ({"unknown": "it is gone"}, "what differs is not known: it is gone"),
-    ({}, "the same"),
+    ({"unknown": "it is gone"}, "cannot compare: it is gone"),
+    ({}, "unchanged"),
 )
 def test_changes_of_code_are_counted_by_file_and_line(change, line):
     assert told(fourth(), code=CodeChange(since=3, **change))[1] == f"code: {line}"
@@ -219,15 +224,15 @@ def reading(secret):
     return service(env=[{"name": "KEY", "valueFrom": reference}, {"name": "MODE", "value": "fast"}])
 
 
-SAME, READ = "at most $32.85 a month, as now", "the right to read Secret {} (entry token)".format
+SAME, READ = "at most $32.85 per month, unchanged", "permission to read Secret {} (entry token)".format
 
 
 @cases(
     (reading("old"), reading("new"), [f"gains {READ('new')}!", f"loses {READ('old')}", SAME]),
-    (service(), service(reaches=["orders-db"]), ["gains the right to reach orders-db!", SAME]),
-    (service(), service(cpu="2"), ["at most $62.42 a month, $29.57 more than now!"]),
-    (service(), service(least=1), ["at least $32.85 a month, $32.85 more than now!", SAME]),
-    (service(least=1), service(), ["at least $0.00 a month, $32.85 less than now", SAME]),
+    (service(), service(reaches=["orders-db"]), ["gains permission to reach orders-db!", SAME]),
+    (service(), service(cpu="2"), ["at most $62.42 per month, $29.57 more than now!"]),
+    (service(), service(least=1), ["at least $32.85 per month, $32.85 more than now!", SAME]),
+    (service(least=1), service(), ["at least $0.00 per month, $32.85 less than now", SAME]),
 )
 def test_rights_and_cost_ask_for_attention_when_they_grow(before, after, lines):
     assert [line.partition(": ")[2] for line in told(planned=updating(before, after))] == lines

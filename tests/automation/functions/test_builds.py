@@ -76,8 +76,8 @@ def test_a_new_build_has_room_if_none_waits_for_it_or_if_it_is_small(line, whose
 def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_all_without_places():
     half, full = queue("aaa", many("a", 5)), queue("", [one for whose in "abcde" for one in many(whose, 2)])
     assert half.refusal("b") is None
-    assert "5 builds of third party a wait, 5 are allowed; 3 builds run, 5 are allowed" in half.refusal("a")
-    assert "10 builds wait, 10 are allowed; 0 builds run, 5 are allowed" in full.refusal("z")
+    assert "queued builds of tenant a: 5 (limit 5); running builds: 3 (limit 5)" in half.refusal("a")
+    assert "queued builds: 10 (limit 10); running builds: 0 (limit 5)" in full.refusal("z")
 
 
 @cases(

@@ -38,20 +38,30 @@ AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
 @cases(
     (NEW, image(), {"scan_policy": ScanSettings(severity="HIGH")}, "scanMissing"),
     (NEW, image(), {"scan_policy": ScanSettings(severity="HIGH", missing=ALLOW)}, ""),
-    (NEW, configure(), {}, "tp1/parser1 is absent: there is nothing to configure; send"),
+    (NEW, configure(), {}, "cannot configure tp1/parser1: it is absent; send"),
     (RUNNING, [AWS, configure(durable=Durable())], {}, ""),
-    (DURABLE, AWS, {}, "spec.env: AWS_ENDPOINT_URL_LAMBDA is the platform's own"),
+    (DURABLE, AWS, {}, "spec.env: AWS_ENDPOINT_URL_LAMBDA is reserved by the platform"),
     (RUNNING, configure(durable=Durable()), NO_ROOM, "spec.durable: no room"),
     (DURABLE, configure(durable=Durable(retention_days=3)), NO_ROOM, ""),
     (DURABLE, configure(durable=None), NO_ROOM, ""),
     (RUNNING, configure(min_scale=1), NO_ROOM, ""),
-    (NEW, start(retry=True), {}, "no build that could be tried again; send build.start"),
-    (Function(worlds.broken()), start(retry=True, build_id="build-0"), {}, "'build-1'; only that one"),
-    (NEW.after(start()), rollback("1"), {}, "is building: there is no revision to roll back to"),
-    (RUNNING, rollback(), {}, "there is nothing to go back to"),
-    (NEW.after(image(), crashing(60), runs("v2")), rollback(), {}, "there is nothing to go back to"),
-    (TWO.after(breaks("v3"), BACK), rollback(), {}, "runs what revision 1 was, … its number: 2, 3 (failed)"),
-    (GROWN, rollback("9"), {}, "'9' is not known of tp1/parser1; allowed: 1 (event e1), 2"),
+    (NEW, start(retry=True), {}, "no build to retry; send build.start"),
+    (
+        Function(worlds.broken()),
+        start(retry=True, build_id="build-0"),
+        {},
+        "only the latest build, 'build-1', can be retried",
+    ),
+    (NEW.after(start()), rollback("1"), {}, "cannot roll back tp1/parser1: it is building"),
+    (RUNNING, rollback(), {}, "no earlier healthy revision"),
+    (NEW.after(image(), crashing(60), runs("v2")), rollback(), {}, "no earlier healthy revision"),
+    (
+        TWO.after(breaks("v3"), BACK),
+        rollback(),
+        {},
+        "settings of revision 1); … revisions instead: 2, 3 (failed)",
+    ),
+    (GROWN, rollback("9"), {}, "'9' not found in tp1/parser1; allowed: 1 (event e1), 2"),
 )
 def test_an_event_is_refused_for_what_function_or_environment_lack(before, steps, environment, problem):
     with refused(problem):
@@ -89,11 +99,11 @@ def test_an_image_or_a_rollback_gives_up_the_build_under_way(event, status):
 
 
 def test_code_that_runs_is_skipped_with_its_failure_if_it_does_not_work():
-    assert "runs this content already" in RUNNING.after(start("v0")).reply.message
-    assert "it does not work: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
+    assert "is already up to date" in RUNNING.after(start("v0")).reply.message
+    assert "is not healthy: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
     reply = NEW.after(start(), built(), crashing(60), start()).reply
-    assert "it does not work: exit code 1; mend it, or `force`" in reply.message
-    assert "it does not work; mend it, or `force`" in replies.public(reply).message
+    assert "is not healthy: exit code 1; fix the cause, or set `force`" in reply.message
+    assert "is not healthy; fix the cause, or set `force`" in replies.public(reply).message
 
 
 def env(**variables):
@@ -177,7 +187,7 @@ def test_variables_follow_file_and_flags(deployments, variables):
 def test_a_section_that_left_the_file_goes_with_a_line(file, set_by_the_event, gone):
     after, told = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})
     assert (after.configuration, after.jobs, after.handler or "") == (Configuration(), None, "")
-    assert f"{gone} is no longer in function.yaml, and goes" in told
+    assert f"{gone} is removed because it is no longer in function.yaml" in told
 
 
 def test_the_first_file_of_a_function_that_exists_only_says_what_would_go():
@@ -191,8 +201,8 @@ def test_a_flag_that_wins_has_a_line_with_the_way_back():
     two, three = ({"scaling": {"minReplicas": number}} for number in (2, 3))
     after, (told,) = deployed(deployed(worlds.absent(), {}, three)[0], two)
     assert after.configuration.min_scale == 3
-    assert told.startswith("scaling.minReplicas stays as it was set outside of function.yaml, which says ")
-    assert told.endswith("something else; --min auto has the file count")
+    assert told.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
+    assert told.endswith("the value in the file; use --min auto to apply the value in the file")
     assert deployed(after, two, {}, ["scaling.minReplicas"])[0].configuration.min_scale == 2
 
 
@@ -263,7 +273,7 @@ def test_a_rollback_runs_the_revision_that_is_meant_as_a_new_one(before, named, 
     assert (after.reply.fields["restored"], after.revision.cause) == (meant, after.reply.fields["event_id"])
     assert after.revision.runs_as(before.state.numbered(meant))
     assert after.state.previous == before.state.deployments
-    assert f"is being rolled out as revision {meant} was; that is revision {number}" in after.reply.message
+    assert f"is being rolled back to revision {meant} as revision {number}" in after.reply.message
 
 
 def test_ten_revisions_are_remembered_and_those_that_durable_runs_need():

@@ -158,7 +158,7 @@ def test_only_a_rollback_that_names_its_revision_brings_a_deleted_function_back(
     assert (back.jobs, back.from_file, back.removed, back.deleted_at) == (ran.jobs, ("jobs",), None, None)
     assert (anew.jobs, anew.from_file, anew.removed) == (None, (), None)
     for revision in (None, "2"):
-        with refused("a rollback to revision 3 brings it back"):
+        with refused("roll back to revision 3 to restore it"):
             gone.after(rollback(revision))
 
 
@@ -250,9 +250,15 @@ def test_what_is_sent_again_needs_the_right_for_what_it_chooses(kind, data, attr
     assert needed(event(kind, data, **attributes), again=True) == right
 
 
-@cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "functions"))
+@cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "its subscribers"))
 def test_an_event_is_answered_with_the_functions_that_it_starts(takers, named):
     meta = worlds.meta(type="order.paid")
-    assert replies.taken(meta, takers).message == f"order.paid starts {named}"
-    assert replies.public(replies.taken(meta, takers)).message == "order.paid starts functions"
-    assert replies.taken(replace(meta, dry_run=True), takers).message == f"order.paid would start {named}"
+    assert replies.taken(meta, takers).message == f"order.paid will be delivered to {named}"
+    assert (
+        replies.public(replies.taken(meta, takers)).message
+        == "order.paid will be delivered to its subscribers"
+    )
+    assert (
+        replies.taken(replace(meta, dry_run=True), takers).message
+        == f"order.paid would be delivered to {named}"
+    )

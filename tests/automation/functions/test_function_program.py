@@ -92,4 +92,4 @@ LATE = {"lastTimestamp": "2026-01-31T12:00:05Z", "message": FULL}
 def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason():
     assert without_node(unscheduled("Unschedulable", "no cpu. preemption: no victims found.")) == "no cpu"
     assert without_node(unscheduled("SchedulingGated", "waits for a gate")) == ""
-    assert refused([LATE, EARLY]) == "the cluster refuses its pod: exceeded quota: all, requested: pods=1"
+    assert refused([LATE, EARLY]) == "the cluster rejected the pod: exceeded quota: all, requested: pods=1"

@@ -98,7 +98,7 @@ def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
     (PAUSES.after(image(), ready(5), policy=WATCHING), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(5), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(40, min_calls=50), calls(100, 41), "41 of 100 calls failed, more than 40 %"),
-    (STEPS, stories.starting(300, message="no image"), "it was not ready within 300 s: no image"),
+    (STEPS, stories.starting(300, message="no image"), "the revision was not ready within 300 s: no image"),
     (STEPS.after(ready(5), CONFIGURE), crashing(60), "exit code 1"),
     (PLAIN, crashing(40, since=10), "exit code 1"),
 )

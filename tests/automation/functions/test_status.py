@@ -74,16 +74,31 @@ BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
 
 
 @cases(
-    (failed(run()), "failing", "1 call failed since revision 3", BACK),
-    (failed(run(attempts=4)), "failing", "1 call failed since revision 3", BACK),
-    (failed(run(more=1199), has_more=True), "failing", "at least 1,200 calls failed since revision 3", BACK),
-    (failed(run(2, "Late", place=None), run(1), run(3)), "failing", "3 calls failed since revision 3", BACK),
-    (failed(run(first_revision=1)), "failing", "1 call failed since revision 1", SHOW),
-    (failed(run(), run(2, revision=2, state="succeeded")), "failing", "1 call failed since revision 2", SHOW),
-    (failed(run(revision=None)), "failing", "1 call failed", SHOW),
-    (failed(run(**AGAIN)), "ready", "1 call failed since revision 3, and will be tried again", SHOW),
-    (failed(run(2, **AGAIN), run()), "failing", "1 call failed since revision 3", BACK),
-    (failed(run(**AGAIN), has_more=True), "failing", "at least 1 call failed since revision 3", BACK),
+    (failed(run()), "failing", "1 invocation failed since revision 3", BACK),
+    (failed(run(attempts=4)), "failing", "1 invocation failed since revision 3", BACK),
+    (
+        failed(run(more=1199), has_more=True),
+        "failing",
+        "at least 1,200 invocations failed since revision 3",
+        BACK,
+    ),
+    (
+        failed(run(2, "Late", place=None), run(1), run(3)),
+        "failing",
+        "3 invocations failed since revision 3",
+        BACK,
+    ),
+    (failed(run(first_revision=1)), "failing", "1 invocation failed since revision 1", SHOW),
+    (
+        failed(run(), run(2, revision=2, state="succeeded")),
+        "failing",
+        "1 invocation failed since revision 2",
+        SHOW,
+    ),
+    (failed(run(revision=None)), "failing", "1 invocation failed", SHOW),
+    (failed(run(**AGAIN)), "ready", "1 invocation failed since revision 3 and will be retried", SHOW),
+    (failed(run(2, **AGAIN), run()), "failing", "1 invocation failed since revision 3", BACK),
+    (failed(run(**AGAIN), has_more=True), "failing", "at least 1 invocation failed since revision 3", BACK),
 )
 def test_failed_calls_are_counted_and_told_by_their_most_frequent_error(seen, state, line, command):
     assert judged(SOUND, seen) == (state, f"{line}: KeyError: 'vat' in prices.py, line 14", command)
@@ -102,7 +117,7 @@ def test_a_function_is_ready_and_nothing_else(found, seen):
     assert judged(found, seen) == ("ready",)
 
 
-BROKEN, GAVE_UP = "revision 4 does not work", "revision 2 was given up, revision 1 runs again"
+BROKEN, GAVE_UP = "revision 4 failed", "revision 2 was aborted and rolled back to revision 1"
 UNPULLED = changed(GIVEN_UP, "given_up", failure="the image i cannot be pulled")
 CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
 QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
@@ -114,13 +129,13 @@ FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
     (changed(WAITS, "rollout", ready_at=None), "ready", "revision 4 is not ready yet", ""),
     (CRASHES, "updating", f"{BROKEN}: exit code 1", f"rollback {F} 3"),
     (MISSPELT, "updating", f"{BROKEN}: SyntaxError: no colon in a/b.py, line 3", f"rollback {F} 3"),
-    (QUEUED, "updating", "a build waits for its turn: it is 2 of 5 in the queue", "build logs b"),
+    (QUEUED, "updating", "a build is queued: position 2 of 5 in the queue", "build logs b"),
     (UNPULLED, "ready", f"{GAVE_UP}: the image i cannot be pulled", ""),
     (changed(GIVEN_UP, "given_up", failure="x" * 300), "ready", f"{GAVE_UP}: {'x' * 200}…", f"logs {F}"),
-    (SOUND | PARKED, "ready", "a change by Ben waits for approval: gains a Secret", "approve p1"),
-    (SOUND | DRIFT, "ready", "others have changed its objects", f"diff {F} --drift"),
-    (EXPOSED, "ready", f"its image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
-    (DELETED, "deleted", "it can be brought back", f"rollback {F} 3"),
+    (SOUND | PARKED, "ready", "a change by Ben is pending approval: gains a Secret", "approve p1"),
+    (SOUND | DRIFT, "ready", "the function's Kubernetes objects have drifted", f"diff {F} --drift"),
+    (EXPOSED, "ready", f"the image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
+    (DELETED, "deleted", "the function can be restored", f"rollback {F} 3"),
     (describe(worlds.deleted()), "deleted", "", ""),
 )
 def test_a_function_has_a_state_its_worst_condition_and_a_next_command(found, state, line, command):
@@ -135,9 +150,9 @@ def test_all_conditions_are_told_the_worst_first():
 
 def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
     assert [(each.label, each.command, each.data) for each in status_of(WAITS).conditions[0].remedies] == [
-        ("Give revision 4 50 % of the calls", f"promote {F}", {"percent": 50}),
-        ("Give revision 4 all calls", f"promote {F} --all", {"percent": 100}),
-        ("Go back to revision 3", f"rollback {F} 3", {"revision": 3}),
+        ("Send 50% of traffic to revision 4", f"promote {F}", {"percent": 50}),
+        ("Send all traffic to revision 4", f"promote {F} --all", {"percent": 100}),
+        ("Roll back to revision 3", f"rollback {F} 3", {"revision": 3}),
     ]
 
 
@@ -163,14 +178,22 @@ def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, bui
 
 
 @cases(
-    ({"away": {"state": "silent"}}, "the storage of functions' states does not answer: silent", "doctor"),
-    ({"away": {"rabbitmq": "no"}, "broker": "500"}, "the server of RabbitMQ does not answer: no", "doctor"),
-    ({"broker": "it answers 500", "dead_letters": 1}, "the Broker takes no events: it answers 500", "doctor"),
-    ({"unknown": ["a/f", "a/g"], "poison": 1}, "the state has lost 2 functions: a/f, a/g", "doctor"),
-    ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events wait for a/slow", "get a/slow"),
-    ({"backlog": {"build-start": 200}}, "200 events wait for build-start", "doctor"),
-    ({"dead_letters": 1, "poison": 2}, "1 event could not be delivered", "dead ls"),
-    ({"poison": 2}, "2 events came back too often", "dead ls --poison"),
+    ({"away": {"state": "silent"}}, "the state backend is unavailable: silent", "doctor"),
+    ({"away": {"rabbitmq": "no"}, "broker": "500"}, "the RabbitMQ server is unavailable: no", "doctor"),
+    (
+        {"broker": "it answers 500", "dead_letters": 1},
+        "the Broker is not accepting events: it answers 500",
+        "doctor",
+    ),
+    (
+        {"unknown": ["a/f", "a/g"], "poison": 1},
+        "the state backend is missing 2 functions: a/f, a/g",
+        "doctor",
+    ),
+    ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events queued for a/slow", "get a/slow"),
+    ({"backlog": {"build-start": 200}}, "200 events queued for build-start", "doctor"),
+    ({"dead_letters": 1, "poison": 2}, "1 event could not be delivered", "dlq ls"),
+    ({"poison": 2}, "2 events failed too many replays", "dlq ls --poison"),
 )
 def test_an_environment_tells_causes_before_what_follows_from_them(seen, line, command):
     first = conditions_of(Surroundings(**seen))[0]
@@ -187,14 +210,14 @@ def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
     assert (second.count, third.place) == (3, "b.py, line 1")
 
 
-ALL, IN_STEPS = "has all of the traffic", {"steps": [5], "pause_seconds": 9}
+ALL, IN_STEPS = "receives all traffic", {"steps": [5], "pause_seconds": 9}
 
 
 @cases(
     (SOUND, ALL, "was replaced", 2),
-    (after(image(), policy=BY_HAND), "gets 10 % of the traffic once it is ready", ALL, 3),
-    (STARTS, "gets all of the traffic once it is ready", ALL, 3),
-    (WAITS, "has 10 % of the traffic and waits to be promoted", "has 90 % of the traffic", 3),
+    (after(image(), policy=BY_HAND), "will receive 10% of traffic once it is ready", ALL, 3),
+    (STARTS, "will receive all traffic once it is ready", ALL, 3),
+    (WAITS, "receives 10% of traffic and is waiting to be promoted", "receives 90% of traffic", 3),
     (after(rollback("1"), ready()), ALL, "was replaced", None),
 )
 def test_revisions_are_told_by_their_traffic_with_the_one_to_go_back_to(found, newest, before, earlier):
@@ -205,25 +228,28 @@ def test_revisions_are_told_by_their_traffic_with_the_one_to_go_back_to(found, n
 def test_a_revision_is_told_by_author_and_deed():
     revisions = after(image(reason="ticket 42"), worlds.name("parser.other"), rollback("1"))["revisions"]
     assert [" ".join(texts.deed(revisions, at)).strip() for at in range(4)] == [
-        "Somebody went back to revision 1, as revision 6",
-        "Settings changed, as revision 5",
+        "Rolled back to revision 1 as revision 6",
+        "Settings changed in revision 5",
         "Revision 4 was deployed",
         "Revision 3 was deployed",
     ]
-    assert texts.deed([{**revisions[0], "by": "Ada"}], 0) == ("Ada", "went back to revision 1, as revision 6")
+    assert texts.deed([{**revisions[0], "by": "Ada"}], 0) == (
+        "Ada",
+        "rolled back to revision 1 as revision 6",
+    )
     assert texts.change(revisions[2]) == "ticket 42"
 
 
 @cases(
     ({}, {}),
-    ({"min_scale": 1, "max_scale": 5}, {"Instances": "at least 1, at most 5"}),
-    ({"cpu_limit": "0.5", "memory_limit": "256Mi"}, {"Each instance": "0.5 cores, 256Mi of memory"}),
-    ({"timeout_seconds": 30}, {"A call may take": "30 s"}),
+    ({"min_scale": 1, "max_scale": 5}, {"Replicas": "minimum 1, maximum 5"}),
+    ({"cpu_limit": "0.5", "memory_limit": "256Mi"}, {"Resources per replica": "0.5 CPU, 256Mi of memory"}),
+    ({"timeout_seconds": 30}, {"Timeout": "30 s"}),
     ({"connections": ["mail", "orders-db"]}, {"Connections": "mail, orders-db"}),
     ({"schedules": [{"name": "a", "schedule": "@daily", "time_zone": None}]}, {"Schedule a": "@daily (UTC)"}),
     ({"env": {"CURRENCY": "CHF", "HANDLER_EVENT": "1"}}, {"CURRENCY": "CHF"}),
-    ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from the Secret shop, entry api"}),
-    ({"rollout": IN_STEPS}, {"New revisions get": "5 %, 100 % of the calls, every 9 s"}),
+    ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from key api of Secret shop"}),
+    ({"rollout": IN_STEPS}, {"Rollout": "5%, 100% of traffic, advancing every 9 s"}),
 )
 def test_settings_are_told_in_words_and_defaults_are_left_out(configuration, said):
     assert dict(settings_of(configuration)) == said

@@ -22,11 +22,11 @@ FAILED = {**WELL, "level": "error", "message": "the event was not handled", "err
     ({"message": "by winston", "service": "shop"}, "by winston service=shop"),
     ({"message": "lost", "error": "E: x", "stack": "E: x\n at"}, "lost"),
     ({"message": "late", "error": "E: x", "cloudevent": EVENT, **IDS}, 'late error="E: x"'),
-    ({**WELL, "cloudevent": EVENT}, "order.paid 17 was handled in 3.0 ms"),
-    ({**WELL, "cloudevent": CALL}, "call c56ce544 was handled in 3.0 ms"),
-    ({**WELL, "cloudevent": {}, "invocation": 7}, "call was handled"),
+    ({**WELL, "cloudevent": EVENT}, "order.paid 17 succeeded in 3.0 ms"),
+    ({**WELL, "cloudevent": CALL}, "invocation c56ce544 succeeded in 3.0 ms"),
+    ({**WELL, "cloudevent": {}, "invocation": 7}, "invocation succeeded"),
     ({**FAILED, "cloudevent": EVENT}, "order.paid 17 failed after 3.0 ms: KeyError: 'vat'"),
-    ({**WELL, "cloudevent": CALL, "http": REQUEST}, "GET /a was answered with 404 in 3.0 ms"),
+    ({**WELL, "cloudevent": CALL, "http": REQUEST}, "GET /a returned 404 in 3.0 ms"),
     ({**FAILED, "cloudevent": CALL, "http": REQUEST}, "GET /a failed after 3.0 ms: KeyError: 'vat'"),
 )
 def test_a_line_has_its_fields_and_a_call_is_one_line(told, shown):

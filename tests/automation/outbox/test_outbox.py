@@ -73,7 +73,7 @@ def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(
     monkeypatch.setattr(outbox, "LONGEST", 4)
     world.broker.failing = 1.0
     assert world.roll_out().status == "service_created"
-    with pytest.raises(DependencyUnavailable, match="wait for the broker"):
+    with pytest.raises(DependencyUnavailable, match="are waiting to be sent to the Broker"):
         world.do(world.delete())
     assert (world.recorded.deleted_at, "Job" in world.cluster.kinds()) == (None, True)
     world.broker.failing = 0.0

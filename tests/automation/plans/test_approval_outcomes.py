@@ -50,15 +50,15 @@ def ends(world, id="d1"):
 
 
 @cases(
-    ("{", ["it is not valid JSON"]),
+    ("{", ["invalid JSON"]),
     ("[]", ["1 to 32 rules"]),
-    ('[1, {"x": 1}]', ["rule 1: give an object", "rule 2: 'x'", "rule 2: name"]),
+    ('[1, {"x": 1}]', ["rule 1: expected an object", "rule 2: unknown field 'x'", "rule 2: name"]),
     ('[{"name": "A b", "when": {}}]', ["name is 'A b'", "when is {}"]),
-    ('[{"when": {"steps": ["remove"], "kind": "Job"}}]', ["'kind' means nothing", "steps is ['remove']"]),
+    ('[{"when": {"steps": ["remove"], "kind": "Job"}}]', ["unknown field 'kind'", "steps is ['remove']"]),
     ('[{"name": "a", "when": {"rights": "lost", "kinds": []}}]', ["kinds is []", "rights is 'lost'"]),
     ('[{"name": "a", "when": {"cores_above": -1, "gib_above": "2"}}]', ["cores_above is -1", "gib_above is"]),
     ('[{"name": "a", "when": {"more_than": true}}]', ["more_than is True"]),
-    (f"{DELETING[:-1]}, {DELETING[1:]}", ["'no-deleting' is the name of several rules"]),
+    (f"{DELETING[:-1]}, {DELETING[1:]}", ["'no-deleting' is used by several rules"]),
 )
 def test_mistakes_in_rules_are_reported_together(text, problems):
     with pytest.raises(InvalidRules) as error:
@@ -74,7 +74,7 @@ def test_an_event_that_trips_a_gate_is_parked_once_and_is_rejected_with_no_objec
     gated.clock.forward(minutes=5)
     gated.objects.put = away  # the list of plans is no reason to fail
     again = gated.do(gated.deletion)
-    assert "a plan that waits is not listed yet" in caplog.text
+    assert "failed to index a pending plan" in caplog.text
     assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
     assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in parked.message
@@ -99,9 +99,9 @@ def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(i
     event = replace(with_meta(gated.deletion, id=id), **others)
     approval = approving(event, gated.do(by("user-1", event, also=("Eve@example.com",))))
     for name in ("ANN", "eve@example.com", "user-1"):
-        with refused("needs approval by another sender", ApprovalDenied):
+        with refused("must be approved by another sender", ApprovalDenied):
             gated.do(by(name, approval, approves=True))
-    with refused("no right to approve", ApprovalDenied):
+    with refused("lacks the approve permission", ApprovalDenied):
         gated.do(by("bob", approval))
     gated.ready()  # neither this nor another replica outdates a plan
     gated.restart()
@@ -112,11 +112,11 @@ def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(i
 def test_a_dry_run_opens_no_gate_and_lets_no_approver_deploy(make_world):
     world = make_world(gates=GateSettings(rules=DELETING))
     start = approving(world.build_start(), world.do(dry(world.build_start())))
-    with refused("no right to deploy", ApprovalDenied):
+    with refused("lacks the deploy permission", ApprovalDenied):
         world.do(by("bob", start, deploys=False, approves=True))
     world.complete(world.do(by("ann", start)))
     deletion = approving(world.delete(), world.do(dry(world.delete())))
-    with refused("trips no-deleting", ApprovalDenied):
+    with refused("requires approval (gates: no-deleting)", ApprovalDenied):
         world.do(by("ann", deletion, approves=True))
 
 
@@ -138,10 +138,10 @@ def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
     assert gated.describe()["parked"]["event_id"] == "d1"
     gated.parts.plans.keep_event(plan := gated.parked.fields["plan_id"], b"{}")
     gated.clock.forward(minutes=1)
-    assert "that waited for approval (plan-" in gated.start("e7", force=True).fields["notes"][0]
+    assert "that was pending approval (plan-" in gated.start("e7", force=True).fields["notes"][0]
     ((status, reason),) = ends(gated)
     assert (status, gated.describe()["parked"]) == ("superseded", None)
-    assert reason.endswith(" e7 took its place")
+    assert (reason.startswith("superseded by "), reason.endswith(" e7")) == (True, True)
     assert gated.parts.plans.event_of(plan) is None, "its event is kept no longer"
 
 
@@ -173,7 +173,7 @@ def test_a_first_build_waits_in_the_place_of_the_one_before_over_sweeps_and_upgr
     world.put(CODE + b"# newer\n")
     parked = world.start("e2")
     assert (parked.status, ends(world, "e1")[0][0], world.cleanup.round()) == ("parked", "superseded", 0)
-    assert "that waited for approval (plan-" in parked.fields["notes"][0]
+    assert "that was pending approval (plan-" in parked.fields["notes"][0]
     monkeypatch.setitem(WRAPPERS["python"], "__main__.py", b"print('newer')\n")
     world.reconfigure(function_log_level="debug")
     assert world.do(approving(world.build_start("e2"), parked)).status == "started"

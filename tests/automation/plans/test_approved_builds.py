@@ -82,7 +82,7 @@ def test_restored_code_needs_no_approval(world):
 @cases(by_its_job={}, by_its_image={"job_name": None, "content_hash": None})
 def test_a_build_has_the_registrys_image_once_that_is_there_whatever_its_result_says(unnamed, world, started):
     result = replace(world.build_complete(started, image_digest="", **unnamed), image_digest=DIGEST)
-    for find, problem in ((away, "it is away"), (world.destination.find, "the registry has no image")):
+    for find, problem in ((away, "it is away"), (world.destination.find, "is not in the registry yet")):
         world.destination.find = find
         with refused(problem, DependencyUnavailable):
             world.do(result)
@@ -111,6 +111,6 @@ def test_jobs_wait_for_an_approval_of_their_cost_and_go_without_one(world):
     demand = parked.fields["demand"]
     assert parked.fields["gates"] == ["expensive"]
     assert demand["after"]["cores"] - demand["before"]["cores"] == 40
-    assert "Jobs take at most $1215.45 a month, if 10 run all the time" in str(parked.fields["summary"])
+    assert "Jobs cost at most $1215.45 per month, if 10 run continuously" in str(parked.fields["summary"])
     world.do(approving(jobs, parked))
     assert (world.recorded.jobs, world.do(world.delete()).status) == (JobLimits(cpu="4"), "deleted")

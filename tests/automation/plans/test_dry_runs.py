@@ -99,7 +99,7 @@ def test_a_plan_approves_no_other_code_or_configuration_and_nothing_after_anothe
 
     def is_refused(other, plan):
         before = world.everything()
-        with refused("send the event with dryrun to see it", PlanOutdated):
+        with refused("send the event with dryrun to review the current plan, then approve it", PlanOutdated):
             world.do(approving(other, plan))
         return world.everything() == before
 

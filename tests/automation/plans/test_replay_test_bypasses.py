@@ -133,15 +133,18 @@ def gated(world):
 
 
 @cases(
-    (changed(http=True), "web functions are not tried"),
-    (changed(durable=Durable()), "durable functions are not tried"),
+    (changed(http=True), "replay tests do not support web functions"),
+    (changed(durable=Durable()), "replay tests do not support durable functions; use"),
     (changed(calls=Keeping(off=True)), "its invocation history is deleted"),
     (changed(calls=Keeping(mask=("mail",))), "its outgoing requests are no longer recorded"),
     (changed(calls=Keeping(mask=("iban",), requests=True)) | {"image": IMAGE}, "a new mask deletes the data"),
-    ({"code": WEB_APP, "language": "python", "handler": "", "said": frozenset()}, "web functions are not"),
+    (
+        {"code": WEB_APP, "language": "python", "handler": "", "said": frozenset()},
+        "replay tests do not support web functions",
+    ),
     (
         {"code": {"Dockerfile": b"FROM scratch\n"}, "handler": "", "said": frozenset()},
-        "servers of a function",
+        "replay tests do not support custom servers",
     ),
 )
 def test_a_change_that_makes_a_function_untestable_needs_approval(fields, reason, gated):
@@ -152,7 +155,9 @@ def test_a_change_that_makes_a_function_untestable_needs_approval(fields, reason
         ["answers"],
         1,
     )
-    assert f"replay tests can no longer judge the function: {reason}" in pending.fields["summary"][-1]["text"]
+    assert (
+        f"replay tests can no longer evaluate the function: {reason}" in pending.fields["summary"][-1]["text"]
+    )
 
     approval = dataclasses.replace(event.meta, plan_id=pending.fields["plan_id"])
     reply = gated.do(dataclasses.replace(event, meta=approval))

@@ -20,7 +20,7 @@ from tests.automation.memory import MemoryStream
 from tests.automation.tables import cases, refused
 
 ASKED = {"id": "asked", "source": "network.notifi.tp1"}
-NOT_KEPT = "something of a function's provenance is not kept"
+NOT_KEPT = "failed to store provenance data"
 
 
 async def built(world, id="asked", log=b"", **result):
@@ -49,7 +49,7 @@ async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without
     assert await evidence.by_event("asked") == await evidence.by_event("end-of-asked") == [first]
     assert [one["revision"] for one in await evidence.by_event("again")] == [2]
     for digest in ("", "sha256:", "md5:0", "sha256:" + "g" * 64, "f" * 63):
-        with refused("no SHA-256 digest", ValueError):
+        with refused("not a SHA-256 digest", ValueError):
             await evidence.by_digest(digest)
 
 
@@ -161,6 +161,6 @@ async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_succeeds(scan
 
 
 def test_an_sbom_is_limited_in_size():
-    with refused("longer than", ValueError):
+    with refused("exceeds 9437184 bytes", ValueError):
         provenance.whole(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
     assert endless.closed

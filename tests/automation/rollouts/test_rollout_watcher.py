@@ -130,8 +130,13 @@ def waiting(world):
 
 
 @cases(
-    ("parser.handler", 60, "updating 2: it runs, but no request reaches it: no route"),
-    ("parser.handler", 660, "ready 2: it was not ready within 600 s: it runs, but no request reaches it"),
+    ("parser.handler", 60, "updating 2: the function is running, but it receives no requests: no route"),
+    (
+        "parser.handler",
+        660,
+        "ready 2: the revision was not ready within 600 s: the function is running, "
+        "but it receives no requests",
+    ),
     strangers_are_not_asked=("Dockerfile", 60, "ready 2: arrived"),
 )
 def test_a_revision_is_ready_when_requests_reach_it_or_reach_no_older_one(handler, seconds, told, knative):
@@ -151,7 +156,12 @@ OWN, OTHERS, UNKNOWN = "lambda-tp1-p1", "knative-lambda-foreign-events", {"statu
 @cases(
     ({OWN: None}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 does not exist"),
     ({OWN: UNKNOWN}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 is not ready: Unknown"),
-    ({OWN: {"status": "False", "message": "no exchange"}}, "", 660, "ready 1: … within 600 s: it runs"),
+    (
+        {OWN: {"status": "False", "message": "no exchange"}},
+        "",
+        660,
+        "ready 1: … within 600 s: the function is running",
+    ),
     ({OTHERS: UNKNOWN}, '[{"type": "a"}]', 60, f"updating 1: … the Trigger {OTHERS}"),
     ({OTHERS: UNKNOWN}, "", 60, "ready 1: … arrived"),
 )
@@ -234,7 +244,7 @@ def on_a_node(since=0, **waiting):
 
 NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
 HOMELESS = {"status": {"phase": "Pending", "conditions": [NO_ROOM]}}
-ENDS = "the container ends with exit code 1 at every start"
+ENDS = "the container crashes on every start with exit code 1"
 BACK_OFF, NO_IMAGE = 'Back-off pulling image "r.test/x:1"', "the image r.test/x:1 cannot be pulled"
 NOT_FOUND = "ErrImagePull: rpc error: code = NotFound desc = failed to pull and unpack image "
 NOT_FOUND += '"r.test/x:1": r.test/x:1: not found'
@@ -247,7 +257,7 @@ UNMADE = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
     ("late", [crashing(2)], 30, f"{ENDS}: parser cannot be imported"),
     ("late", [crashing(2, message="no postgres://ann:hunter2@db/x")], 30, f"{ENDS}: no postgres://***@db/x"),
     ("late", [crashing(0, status=78)], 0, "the code cannot be loaded: parser cannot be imported"),
-    ("broken", [HOMELESS], 600, "it was not ready within 600 s: no room"),
+    ("broken", [HOMELESS], 600, "the revision was not ready within 600 s: no room"),
     ("late", [UNPULLED], 30, NO_IMAGE),
     ("late", [crashing(1, status=78, ready="True"), UNPULLED], 30, NO_IMAGE),
     ("late", [on_a_node(reason="ErrImageNeverPull")], 30, NO_IMAGE),

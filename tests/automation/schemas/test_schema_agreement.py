@@ -41,15 +41,15 @@ BESIDE = {
 """What a field needs beside it."""
 
 BEYOND_SCHEMAS = (
-    "contradicts",  # one value said twice, in two ways
-    "is more than",  # one number above another: replicas, requests and limits
-    "do not rise",  # the order of a list
-    "is there twice",  # two objects of a list that share one field
-    "too much",  # the size of many values together
-    "give a unit",  # the size of a quantity, which may be a text
+    "conflicts with",  # one value said twice, in two ways
+    "is greater than",  # one number above another: replicas, requests and limits
+    "do not increase",  # the order of a list
+    ": duplicate ",  # two objects of a list that share one field
+    ": too large",  # the size of many values together
+    "add a unit",  # the size of a quantity, which may be a text
     "a cron schedule",  # numbers within bounds, and in order
     ".filters[",  # filters may be inside one another
-    "the name of a time zone",  # a list of others'
+    "a time zone name",  # a list of others'
 )
 """Words of the problems that no JSON Schema can say, each by its reason; alone they prove no disagreement."""
 

@@ -113,12 +113,12 @@ def test_a_big_archive_is_on_the_disk_and_a_full_disk_is_a_retryable_error(monke
 @cases(
     *((CODE | {path: ""}, f"path {path!r} is not allowed") for path in ("../evil.py", "/etc/passwd")),
     *((CODE | {path: ""}, "is not allowed") for path in ("a//b.py", "a\nRUN evil", "lib/..", "\udcfc.txt")),
-    (CODE | {"ü" * 128: ""}, "has a name of 256 bytes; at most 255"),
+    (CODE | {"ü" * 128: ""}, "has a name of 256 bytes; the limit is 255"),
     (CODE | {f"{'d/' * 512}a.json": ""}, "d/a.json has a path of 1030 bytes"),
-    (CODE | {"lib": "", "lib/a.py": ""}, "lib is a file and a folder; keep one"),
-    (CODE | {f"{number}.txt": "" for number in range(10_001)}, "10002 files; at most 10000"),
-    ({"my parser.py": ""}, "its name is not of letters"),
-    ({}, "there are no files"),
+    (CODE | {"lib": "", "lib/a.py": ""}, "lib is both a file and a directory; remove one of them"),
+    (CODE | {f"{number}.txt": "" for number in range(10_001)}, "10002 files; the limit is 10000"),
+    ({"my parser.py": ""}, "may contain only letters"),
+    ({}, "no files found; add parser.py, parser.js or parser.go"),
 )
 def test_files_that_cannot_be_packed_are_refused(files, problem):
     with refused(problem):
@@ -143,10 +143,10 @@ def test_a_file_that_changes_its_size_while_it_is_read_is_a_retryable_error(size
 
 
 @cases(
-    ({"a": 101}, Limits(file_bytes=100), "a has 101 bytes; at most 100 are allowed"),
-    ({"a": 99, "b": 99}, Limits(total_bytes=150), "198 bytes in all; at most 150 are allowed"),
-    (dict.fromkeys("abcdef", 1), Limits(files=5), "7 files; at most 5"),
-    ({"requirements.txt": MAX_TEXT_BYTES + 1}, Limits(), "requirements.txt … make them smaller"),
+    ({"a": 101}, Limits(file_bytes=100), "a has 101 bytes; the limit is 100"),
+    ({"a": 99, "b": 99}, Limits(total_bytes=150), "198 bytes in total; the limit is 150"),
+    (dict.fromkeys("abcdef", 1), Limits(files=5), "7 files; the limit is 5"),
+    ({"requirements.txt": MAX_TEXT_BYTES + 1}, Limits(), "requirements.txt … reduce their size"),
 )
 def test_what_is_too_big_is_refused_before_a_file_is_read(sizes, limits, problem):
     with refused(problem):
@@ -203,7 +203,7 @@ def test_values_cannot_add_instructions_to_a_dockerfile(base, run, mirror, handl
         try:
             text = make(Toolchain(base_image=base, run_image=run, mirror=mirror), handler)
         except ValueError as error:
-            assert "allowed is" in str(error)  # noqa: PT017 - either is right
+            assert "it must match" in str(error)  # noqa: PT017 - either is right
         else:
             assert shape(text) == shape(make(usual, "parser.handler"))
 
@@ -257,10 +257,13 @@ FILES, NO_FILES = "sha256:" + "b" * 64, "sha256:" + hashlib.sha256(bytes(1024)).
 
 @cases(
     (["RUN a", "COPY code ./code", "USER 1000:1000"], ""),
-    (["COPY code ./code", "RUN npm run build"], "last files are of 'RUN npm run build"),
-    (["RUN apk add curl", "COPY --from=build /build/a ./a"], "last files are of 'COPY --from=build"),
-    (["USER 1000:1000"], "last files are of 'USER 1000:1000"),
-    ([], "last files are of 'an unknown step"),
+    (["COPY code ./code", "RUN npm run build"], "last layer of the image comes from 'RUN npm run build"),
+    (
+        ["RUN apk add curl", "COPY --from=build /build/a ./a"],
+        "last layer of the image comes from 'COPY --from=build",
+    ),
+    (["USER 1000:1000"], "last layer of the image comes from 'USER 1000:1000"),
+    ([], "last layer of the image comes from 'an unknown step"),
 )
 def test_the_last_files_of_an_image_have_to_be_its_code(steps, problem):
     """Kaniko makes a layer for each step, also for one without files."""

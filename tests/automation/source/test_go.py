@@ -109,22 +109,28 @@ SDK = 'package main\n\nimport "github.com/aws/aws-durable-execution-sdk-go/durab
 
 
 @cases(
-    ({"parser.go": "package parser\n"}, "parser.go has none of the functions Handler, Handle, Parse;"),
-    ({"parser.go": f"{MAIN}func main() {{}}\n"}, "there is a func main"),
-    ({"parser.go": MAIN, "tool.go": f"//go:build linux\n\n{PROGRAM}"}, "there is a func main"),
+    ({"parser.go": "package parser\n"}, "parser.go defines none of the functions Handler, Handle, Parse;"),
+    (
+        {"parser.go": f"{MAIN}func main() {{}}\n"},
+        "func main conflicts with the runtime wrapper's main function",
+    ),
+    (
+        {"parser.go": MAIN, "tool.go": f"//go:build linux\n\n{PROGRAM}"},
+        "func main conflicts with the runtime wrapper's main function",
+    ),
     ({"parser.go": "// nothing\n"}, "no package clause"),
     ({"parser.go": b"package \xff"}, "parser.go is not UTF-8 text"),
-    ({"parser.go": SDK}, "parser.go imports AWS's durable execution SDK for Go"),
-    ({"knative_lambda_main.go": "package parser"}, "is the wrapper's; give that file another one"),
-    ({"knative_lambda/a.go": "package a\n"}, "the name knative_lambda is the wrapper's"),
-    ({"knative_lambda": "x"}, "the name knative_lambda is the wrapper's"),
-    ({"go.mod": "module knative-lambda/wrapper\n"}, "give go.mod another name"),
-    ({"go.mod": 'module m"; import "os\n'}, "go.mod names no module"),
+    ({"parser.go": SDK}, "parser.go imports the AWS durable execution SDK for Go"),
+    ({"knative_lambda_main.go": "package parser"}, "is reserved for the runtime wrapper; rename the file"),
+    ({"knative_lambda/a.go": "package a\n"}, "the name knative_lambda is reserved for the runtime wrapper"),
+    ({"knative_lambda": "x"}, "the name knative_lambda is reserved for the runtime wrapper"),
+    ({"go.mod": "module knative-lambda/wrapper\n"}, "change it in go.mod"),
+    ({"go.mod": 'module m"; import "os\n'}, "go.mod does not declare a valid module path"),
     ({"go.mod": REQUIRES}, "there is no go.sum; run `go mod tidy`"),
-    ({"go.mod": "module m\ngo 1.99\n"}, "go.mod asks for Go 1.99; there are 1.26, 1.27"),
-    ({"go.mod": f"{REPLACES}../lib\n"}, "go.mod points to ../lib, which is not among the files"),
-    ({"go.mod": f"{REPLACES}C:\\lib\n"}, "go.mod points to C:/lib, which is not"),
-    ({"go.work": "go 1.24\nuse (\n\t.\n\t../lib\n)\n"}, "go.work points to ../lib, which is not"),
+    ({"go.mod": "module m\ngo 1.99\n"}, "go.mod requires Go 1.99; available versions: 1.26, 1.27"),
+    ({"go.mod": f"{REPLACES}../lib\n"}, "go.mod refers to ../lib, which is outside the uploaded files"),
+    ({"go.mod": f"{REPLACES}C:\\lib\n"}, "go.mod refers to C:/lib, which is outside"),
+    ({"go.work": "go 1.24\nuse (\n\t.\n\t../lib\n)\n"}, "go.work refers to ../lib, which is outside"),
     comments_without_an_end_in_linear_time=({"parser.go": b"/* " * 200_000}, "no package clause"),
 )
 def test_a_project_that_cannot_be_built_is_refused_with_the_files_name(files, problem):
@@ -133,7 +139,7 @@ def test_a_project_that_cannot_be_built_is_refused_with_the_files_name(files, pr
 
 
 def test_an_event_cannot_name_an_older_compiler_than_go_mod():
-    with refused("asks for Go 1.27, and the event for go1.26"):
+    with refused("requires Go 1.27, but the event specifies go1.26"):
         made({"go.mod": "module m\ngo 1.27\n"}, base_image="golang:1.26", runtime="go1.26")
 
 

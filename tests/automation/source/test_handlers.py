@@ -43,12 +43,12 @@ def test_files_of_tests_and_tools_are_no_handlers(beside):
 
 
 @cases(
-    ("", None, "there are no files"),
+    ("", None, "no files found; add parser.py, parser.js or parser.go"),
     ("index.js main.py", None, "set `language` to one of python, nodejs"),
-    ("parser.js parser.py", None, "parser.py, parser.js are of different"),
-    ("a.py b.py", None, "name the file with the handler parser.py or parser.js"),
-    ("go.mod lib/a.go", None, "go.mod says go, but none of parser.go, main.go"),
-    ("parser.py", "go", "name the file with the handler parser.go"),
+    ("parser.js parser.py", None, "parser.py, parser.js are in different"),
+    ("a.py b.py", None, "name the handler file parser.py or parser.js"),
+    ("go.mod lib/a.go", None, "go.mod indicates go, but none of parser.go, main.go"),
+    ("parser.py", "go", "name the handler file parser.go"),
     ("parser.py", "ruby", "allowed: python, nodejs, go"),
 )
 def test_a_folder_without_a_clear_language_is_refused_with_the_remedy(paths, language, problem):
@@ -137,10 +137,14 @@ def test_handlers_in_go_are_in_a_file_or_a_package(named, entry):
 
 
 @cases(
-    ("main.py s/b.py test_main.py", "app.orders", "app.orders is named … there is main.py, s/b.py; set"),
-    ({"app.py": PY}, "app.orders", "app.orders is named as the handler, and app.py has no orders"),
+    (
+        "main.py s/b.py test_main.py",
+        "app.orders",
+        "the handler is set to app.orders, … source files: main.py, s/b.py; set",
+    ),
+    ({"app.py": PY}, "app.orders", "the handler is set to app.orders, but app.py does not define orders"),
     ({"app.py": "from shop import *\n"}, "app.orders", ""),
-    ({"app.py": PY}, "Procfile", "add a Procfile with a line `web: COMMAND`"),
+    ({"app.py": PY}, "Procfile", "add a Procfile with the line `web: COMMAND`"),
 )
 def test_a_named_handler_is_refused_if_it_cannot_be_there(files, named, problem):
     with refused(problem):
@@ -230,17 +234,17 @@ def test_the_first_of_these_files_has_a_web_application_where_no_handler_may_be(
 
 
 @cases(
-    ("a.py", "def handler(event, context, callback): ...", "handler with 3 arguments"),
-    ("a.py", "async def handler(a: dict[str, int], b, /, c, d=(1, 2)): ...", "with 3 arguments"),
-    ("a.py", "def handler(): ...", "handler with 0 arguments"),
+    ("a.py", "def handler(event, context, callback): ...", "handler with 3 parameters"),
+    ("a.py", "async def handler(a: dict[str, int], b, /, c, d=(1, 2)): ...", "with 3 parameters"),
+    ("a.py", "def handler(): ...", "handler with 0 parameters"),
     ("a.py", "# the handler\nprint('main')\n", "none of the functions handler, main, parse"),
-    ("a.js", "exports.handler = async (event, context, callback) => {}", "with 3 arguments"),
-    ("a.js", "module.exports.handler = function (a, { b, c }, d) {}", "with 3 arguments"),
-    ("a.mjs", "export async function handler(req, res, next) {}", "with 3 arguments"),
-    ("a.ts", "export const handler = (a: A, b: B, c?: C) => 1", "with 3 arguments"),
+    ("a.js", "exports.handler = async (event, context, callback) => {}", "with 3 parameters"),
+    ("a.js", "module.exports.handler = function (a, { b, c }, d) {}", "with 3 parameters"),
+    ("a.mjs", "export async function handler(req, res, next) {}", "with 3 parameters"),
+    ("a.ts", "export const handler = (a: A, b: B, c?: C) => 1", "with 3 parameters"),
     ("a.js", "exports.hello = (req, res) => res.send('x')", "exports only hello"),
     ("a.js", "require('express')().listen(80)", "exports nothing"),
-    ("a.go", "package a\nfunc handler(a, b string, c []int) error {}", "with 3 arguments"),
+    ("a.go", "package a\nfunc handler(a, b string, c []int) error {}", "with 3 parameters"),
     ("a.py", "def handler(event, context=None, sep=', '): ...", ""),
     ("a.py", "def handler(event, *rest, key=1, **more): ...", ""),
     ("a.py", "def handler(*_): ...", ""),

@@ -45,7 +45,7 @@ def test_packages_are_those_of_the_nearest_manifest_or_of_the_workspace(files, s
 
 @cases("", ".", "..", "../orders", "/orders", "orders/", "prices", "a b", "$(ls)")
 def test_funcfolder_has_to_be_a_folder_of_the_code(said):
-    with refused("has to be a folder here"):
+    with refused("must be an uploaded directory"):
         context({".funcfolder": said, "orders/main.py": "", "a b/main.py": "", "$(ls)/main.py": ""})
 
 
@@ -53,7 +53,7 @@ def package(said, text="require('@shop/prices/tea')", file="index.js", group="de
     return {"package.json": json.dumps({group: {"@shop/prices": said}}), file: text}
 
 
-OUTSIDE = "points to ../libs/prices…, which is not among the files; put it into"
+OUTSIDE = "refers to ../libs/prices…, which is outside the uploaded files; move it into"
 PATH = '{ path = "../libs/prices" }'
 
 
@@ -68,8 +68,8 @@ PATH = '{ path = "../libs/prices" }'
     (package("file:../libs/prices"), f"package.json {OUTSIDE}"),
     (package("../libs/prices"), OUTSIDE),
     (package("link:../libs/prices", "export { tea } from '@shop/prices'", "src/a.ts"), OUTSIDE),
-    (package("workspace:*"), "deploy that, and name the handler"),
-    (MEMBER, "has tea-prices from its workspace, whose top folder is not among"),
+    (package("workspace:*"), "deploy the root and specify the handler"),
+    (MEMBER, "the workspace package tea-prices, but the workspace root was not uploaded"),
     (package("workspace:*") | {"pnpm-workspace.yaml": "packages: [libs/*]"}, ""),
     ({"requirements.txt": "-e ./libs/prices\n--find-links ../wheels\n/opt/wheels/a.whl"}, ""),
     ({"requirements.txt": "../libs/prices; sys_platform == 'win32'"}, ""),

@@ -129,26 +129,29 @@ NO_COMPILER, TOKEN = "npm install --save-dev typescript", "//a.b/:_authToken=abc
 
 
 @cases(
-    (project(YARN | NPM), "keep one"),
-    (project({"bun.lock": ""}), "bun.lock asks for bun"),
-    (project(YARN | {"package.json": None}), "yarn.lock is there without its package.json"),
-    (project(NPM | {"package.json": None}), "without its package.json"),
-    (project({"package.json": "{"}), "package.json is not JSON"),
-    (project({"package.json": "[" * 100_000}), "package.json is not JSON"),
+    (project(YARN | NPM), "keep only one"),
+    (project({"bun.lock": ""}), "bun.lock requires bun"),
+    (project(YARN | {"package.json": None}), "found yarn.lock without a package.json"),
+    (project(NPM | {"package.json": None}), "without a package.json"),
+    (project({"package.json": "{"}), "package.json is not valid JSON"),
+    (project({"package.json": "[" * 100_000}), "package.json is not valid JSON"),
     (project({"package.json": b"\xff"}), "save it as UTF-8"),
-    (project({"package.json": "[]"}), "package.json is no object"),
-    (project(dependencies=["a"]), "package.json is no object"),
-    (project({".npmrc": TOKEN}), ".npmrc holds a token"),
-    (project({".npmrc": TOKEN.encode("utf-16")}), ".npmrc holds a token"),
-    (project({".yarnrc.yml": 'npmAuthToken: "abc"'}), ".yarnrc.yml holds a token"),
-    (project(dependencies={"a": "git+https://a.b/c.git"}), "a fetched by git"),
-    (project(dependencies={"a": "owner/name#main"}), "a fetched by git"),
+    (project({"package.json": "[]"}), "package.json is not a valid npm manifest"),
+    (project(dependencies=["a"]), "package.json is not a valid npm manifest"),
+    (project({".npmrc": TOKEN}), ".npmrc contains a plaintext token"),
+    (project({".npmrc": TOKEN.encode("utf-16")}), ".npmrc contains a plaintext token"),
+    (project({".yarnrc.yml": 'npmAuthToken: "abc"'}), ".yarnrc.yml contains a plaintext token"),
+    (project(dependencies={"a": "git+https://a.b/c.git"}), "installs a from Git"),
+    (project(dependencies={"a": "owner/name#main"}), "installs a from Git"),
     (compiled(devDependencies={}), NO_COMPILER),
     (compiled(devDependencies={}, scripts={"build": "rm -rf dist && tsc -p ."}), NO_COMPILER),
     (compiled(devDependencies={}, scripts={"build": "node build.js"}), ""),
     (compiled(devDependencies={"@nestjs/cli": "^11"}), ""),
-    (compiled({"src/a.ts": "", "src/b.ts": ""}, scripts={}), "which is not there; add a script `build`"),
-    (compiled({"src/index.ts": "", "tsconfig.json": "{}"}, scripts={}), "main is dist/index.js, which is"),
+    (compiled({"src/a.ts": "", "src/b.ts": ""}, scripts={}), "which does not exist; add a `build` script"),
+    (
+        compiled({"src/index.ts": "", "tsconfig.json": "{}"}, scripts={}),
+        "sets main to dist/index.js, which does not exist",
+    ),
 )
 def test_a_project_that_cannot_be_built_is_refused_with_the_remedy(files, problem):
     with refused(problem):
@@ -209,7 +212,7 @@ def test_the_build_is_run_only_without_a_handler_in_the_sources(files, named, en
 
 @cases("src/indx.handler", "indx.handler")
 def test_a_misspelt_handler_is_refused_without_a_build(named):
-    with refused("its file is not there"):
+    with refused("its file was not found"):
         context(compiled(), named=named)
 
 

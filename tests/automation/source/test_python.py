@@ -86,17 +86,26 @@ def test_the_first_file_that_names_packages_counts(files, expected):
 
 
 @cases(
-    ({LIST: GIT}, "requirements.txt names a package in a repository"),
+    ({LIST: GIT}, "requirements.txt installs a package from a repository"),
     ({LIST: "-r more/a.txt", "more/a.txt": "-r b.txt", "more/b.txt": "git+ssh://x"}, "has no git"),
-    ({PROJECT: PACKAGES.replace("idna==3.10", GIT)}, "pyproject.toml names"),
-    ({PROJECT: f'{PACKAGES}[tool.uv.sources]\nidna = {{ git = "x" }}\n'}, "pyproject.toml names"),
-    ({PROJECT: '[tool.poetry.dependencies]\na = { git = "x" }\n'}, "name its archive"),
-    ({"Pipfile": '[packages]\na = { git = "x" }\n'}, "Pipfile names"),
-    ({"pylock.toml": '[[packages]]\nname = "a"\nvcs = { type = "git" }\n'}, "pylock.toml names"),
+    ({PROJECT: PACKAGES.replace("idna==3.10", GIT)}, "pyproject.toml installs a package from"),
+    (
+        {PROJECT: f'{PACKAGES}[tool.uv.sources]\nidna = {{ git = "x" }}\n'},
+        "pyproject.toml installs a package from",
+    ),
+    ({PROJECT: '[tool.poetry.dependencies]\na = { git = "x" }\n'}, "use an archive"),
+    ({"Pipfile": '[packages]\na = { git = "x" }\n'}, "Pipfile installs a package from"),
+    (
+        {"pylock.toml": '[[packages]]\nname = "a"\nvcs = { type = "git" }\n'},
+        "pylock.toml installs a package from",
+    ),
     ({LIST: b"# f\xfcr\nidna"}, "requirements.txt is not UTF-8…save it as UTF-8"),
-    ({"uv.lock": UV}, "uv.lock is there without its pyproject.toml"),
-    ({PROJECT: "[project"}, "pyproject.toml is not TOML"),
-    ({"environment.yml": "dependencies:\n  - python=3.11\n  - numpy\n"}, "write requirements.txt beside it"),
+    ({"uv.lock": UV}, "found uv.lock without a pyproject.toml"),
+    ({PROJECT: "[project"}, "pyproject.toml is not valid TOML"),
+    (
+        {"environment.yml": "dependencies:\n  - python=3.11\n  - numpy\n"},
+        "add requirements.txt to the same directory",
+    ),
 )
 def test_packages_that_cannot_be_installed_are_refused_with_the_remedy(files, problem):
     with refused(problem, InvalidManifest):

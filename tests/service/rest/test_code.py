@@ -75,12 +75,12 @@ async def test_uploaded_code_is_deployed_read_and_deleted_with_its_function(arch
 async def test_wrong_uploads_are_refused_and_not_kept(client, world):
     long, before = packed("w", model=bytes(200_000)), dict(world.store.objects)
     for path, content, status, said in [
-        (PATH + "0" * 64, packed(), 400, "not the one in the path"),
+        (PATH + "0" * 64, packed(), 400, "not match the digest in the path"),
         (PATH + "XYZ", packed(), 400, "64 lower-case hex digits"),
-        (path_of(CODE), CODE, 400, "no tar, gzip tar or zip"),
-        (path_of(b""), b"", 400, "no tar, gzip tar or zip"),
+        (path_of(CODE), CODE, 400, "not a tar, tar.gz or zip"),
+        (path_of(b""), b"", 400, "not a tar, tar.gz or zip"),
         (path_of(long), long, 413, "195360 bytes"),
-        (f"/functions/a b/p1/code/{'0' * 64}", packed(), 404, "is no function's name"),
+        (f"/functions/a b/p1/code/{'0' * 64}", packed(), 404, "is not a valid function name"),
     ]:
         assert said in refusal(await client.put(path, content=content), status)
 
@@ -91,12 +91,12 @@ async def test_a_file_above_the_limit_is_refused_in_an_archive(client):
     archive = packed(model=bytes(100_001))
     place = (await client.put(path_of(archive), content=archive)).json()
 
-    assert "model.py has 100001 bytes; at most 100000" in refusal(await deploy(client, place), 400)
+    assert "model.py has 100001 bytes; the limit is 100000" in refusal(await deploy(client, place), 400)
 
 
 async def test_code_of_a_revision_that_is_gone_is_404_with_the_reason(client, world):
     await world.deploy()
     world.store.remove_contexts("")
 
-    for revision, why in [("1", "kept no more"), ("7", "remembers no revision 7"), ("x", "numbered from 1")]:
+    for revision, why in [("1", "no longer stored"), ("7", "has no revision 7"), ("x", "numbered from 1")]:
         assert why in refusal(await client.get(f"/functions/tp1/p1/revisions/{revision}/code"), 404)

@@ -171,7 +171,7 @@ async def test_a_log_is_plain_text_by_its_accept_header_and_says_what_is_missing
 
     assert (await text(), await text("?since=1")) == ("pod-a one\npod-b two\n", "")
 
-    pods.lost, why = {"pod-a"}, "some lines cannot be read now: pod-a: no route to host"
+    pods.lost, why = {"pod-a"}, "some log lines are temporarily unavailable: pod-a: no route to host"
     _, unread, line, _ = log_of(await client.get(LOGS))
     assert (unread, line[2]["text"]) == (("unread", None, {"message": why}), "two")
     assert await text() == f"# {why}\npod-b two\n"
@@ -246,7 +246,7 @@ async def test_a_build_that_was_cut_off_begins_again(client, world, running):
     cut_off = (await world.send(world.build_start())).fields
     world.cluster.objects.clear()
 
-    assert (await client.post(RESTORE)).json()["why"] == "its build was cut off"
+    assert (await client.post(RESTORE)).json()["why"] == "its build was interrupted"
     assert world.latest_build().content_hash == cut_off["content_hash"]
     assert world.latest_build().job_name != cut_off["job_name"]
     assert {"Service", "Job"} <= set(world.cluster.kinds())

@@ -57,7 +57,7 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     assert (plan["event_id"], plan["gates"]) == ("delete zed/a", ["no-deleting"])
     assert plan["changes"] == {"delete": 4}
     assert plan["expires_at"] > plan["parked_at"]
-    advice = f"send event delete zed/a of network.notifi.tp1 again, with planid {plan['plan_id']}"
+    advice = f"resend event delete zed/a from network.notifi.tp1 with planid {plan['plan_id']}"
     assert plan["approve"] == advice
     for limit in (1, 2, 3, 4, 100):
         assert await listed(client, "/plans", limit=limit) == NAMES
@@ -114,7 +114,9 @@ async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world
 
     rejected = (await client.post(path, json=why, headers=BOB)).json()
 
-    assert rejected.pop("message") == f"{OLDER}service.delete delete zed/a will not be carried out"
+    assert (
+        rejected.pop("message") == f"{OLDER}service.delete delete zed/a was rejected and will not be applied"
+    )
     ids = {"third_party_id": "zed", "parser_id": "a", "plan_id": plan_id, "event_id": "delete zed/a"}
     assert rejected == {"status": "rejected", "rejected_by": "bob", **why, **ids}
     assert (await listed(client, "/plans"), (await client.post(path, headers=BOB)).status_code) == ([], 404)

@@ -1,6 +1,7 @@
 """What all of the REST API has in common: how often one may ask, wrong queries, and small answers."""
 
 import datetime
+import re
 from itertools import product
 
 import pytest
@@ -54,12 +55,12 @@ WRONG = {
     "/plans?continue=../x": 'continue: "../x" is not allowed',
     "/logs": "correlation_id: missing",
     "/logs?correlation_id=a%20b": "without spaces",
-    "/logs?correlation_id=a&x=1": '"x" is no parameter',
+    "/logs?correlation_id=a&x=1": 'unknown parameter "x"',
     **{f"/provenance?{query}": "digest" for query in ("", "digest=abc", "digest=")},
     f"/provenance?digest={DIGEST}&event=e": "digest",
     "/provenance?event=": "event",
-    "/provenance?other=1": '"other" is no parameter; allowed: digest, event',
-    f"/provenance?digest={DIGEST}&digest={DIGEST}": "give exactly one of digest and event",
+    "/provenance?other=1": 'unknown parameter "other"; allowed: digest, event',
+    f"/provenance?digest={DIGEST}&digest={DIGEST}": "specify exactly one of digest and event",
 }
 
 
@@ -71,7 +72,11 @@ async def test_a_wrong_query_is_refused_with_all_its_problems(client, world):
         assert response.json()["error_type"] == "validation_error"
 
     details = (await client.json("/builds?limit=0&status=failed&status=failed&colour=red"))["details"]
-    assert [detail.split()[0] for detail in details] == ["limit:", '"colour"', "status:"]
+    assert [re.split("[:;]", detail)[0] for detail in details] == [
+        "limit",
+        'unknown parameter "colour"',
+        "status",
+    ]
 
 
 async def test_what_is_not_there_is_not_found(client):
@@ -141,7 +146,9 @@ async def test_requests_for_dead_letters_are_passed_on_with_token_and_id(forward
 
 
 @cases(
-    ("12:00:09", "the function ended during this call: exit code 3"), ("12:00:10", "EOF"), ("11:59:00", "EOF")
+    ("12:00:09", "the function exited during this invocation: exit code 3"),
+    ("12:00:10", "EOF"),
+    ("11:59:00", "EOF"),
 )
 async def test_a_letter_says_why_its_process_ended(at, told, forwarding, other_program, automation):
     letter = {"cause": "subscriber_down", "error_data": "EOF", "kept_at": "2026-01-31T12:00:09.5+00:00"}

@@ -84,7 +84,10 @@ async def test_calls_that_are_still_tried_or_not_kept_count_as_failed_and_are_no
     tried = fail(world, "e-8", code="TRANSIENT_ERROR")
     gone = fail(world, "e-9", at=world.clock() + datetime.timedelta(seconds=1))
 
-    for path, why in [(tried, "still tries this event, next at "), (gone, "let its sender send it again")]:
+    for path, why in [
+        (tried, "still retrying this event (next attempt at "),
+        (gone, "ask its sender to resend it"),
+    ]:
         assert why in refusal(await client.post(f"{path}/retry"), 409)
     assert (await client.json(tried))["next_try_at"]
     (listed,) = (await client.json("/functions"))["functions"]
