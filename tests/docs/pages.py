@@ -4,6 +4,12 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
+PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+
+
+def read_page(name):
+    """Return the text of a page of the manual, such as `guides/builds`."""
+    return (ROOT / "docs" / f"{name}.md").read_text()
 
 
 def blocks(text, language):

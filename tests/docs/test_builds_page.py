@@ -1,15 +1,15 @@
-"""docs/builds.md names what the code has: runtimes, reasons of failures, and the executor."""
+"""The manual lists the runtimes, failure reasons and executor image that the code has."""
 
 import re
-from pathlib import Path
 
 from automation.events import scan_policy
 from automation.functions.state import GIVEN_UP
 from automation.source.languages import LANGUAGES
 from components.settings.builds import EXECUTOR_IMAGE
 from monitor.failures import Reason
+from tests.docs.pages import read_page
 
-PAGE = (Path(__file__).parents[2] / "docs" / "builds.md").read_text()
+PAGE = read_page("guides/builds")
 
 
 def cells(header):
@@ -19,16 +19,16 @@ def cells(header):
 
 
 def test_the_table_of_runtimes_names_those_that_are_built():
-    built = [re.findall(r"`(\w+[\d.]+)`", row[1]) for row in cells("| language | `runtime`")]
+    built = [re.findall(r"`(\w+[\d.]+)`", row[1]) for row in cells("| Language | `runtime`")]
 
     assert built == [[f"{each.name}{version}" for version in each.versions] for each in LANGUAGES.values()]
 
 
 def test_the_table_of_failures_has_every_reason():
-    said = {name for row in cells("| `reason` | meaning") for name in re.findall(r"`(\w+)`", row[0])}
+    said = {name for row in cells("| `reason` | Meaning") for name in re.findall(r"`(\w+)`", row[0])}
 
     assert said == {*Reason, scan_policy.VULNERABILITIES, scan_policy.NOT_SCANNED, *GIVEN_UP, "deleted"}
 
 
 def test_the_executor_that_is_verified_is_the_one_that_runs():
-    assert EXECUTOR_IMAGE.partition("@")[2] in PAGE
+    assert EXECUTOR_IMAGE.partition("@")[2] in read_page("operations/security")

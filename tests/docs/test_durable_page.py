@@ -1,13 +1,13 @@
-"""What docs/durable.md says of limits is so, and its handlers are deployed as durable."""
+"""The guide to durable functions states the real limits, and its handler is detected as durable."""
 
 import re
-from pathlib import Path
 
 from automation.durable import journal, operations
 from automation.events.configuration import Durable
 from kn_lambda.project_files import contents_of
+from tests.docs.pages import read_page
 
-PAGE = (Path(__file__).parents[2] / "docs" / "durable.md").read_text()
+PAGE = read_page("guides/durable-functions")
 
 
 def test_the_limits_are_those_that_hold():
@@ -16,15 +16,15 @@ def test_the_limits_are_those_that_hold():
 
     for limit in (
         f"{days} days",
-        f"{operations.MOST_OPERATIONS:,} operations, {operations.MOST_BYTES // mebibyte} MB of kept data",
+        f"{operations.MOST_OPERATIONS:,} operations, {operations.MOST_BYTES // mebibyte} MB of stored data",
         f"a result of {operations.MAX_RESULT_BYTES // mebibyte} MB",
         f"a result of {operations.MAX_PAYLOAD_BYTES // mebibyte} MB",
-        f"{journal.MOST:,} runs that have not ended",
+        f"{journal.MOST:,} unfinished runs",
         f"{Durable.retention_days} days, or for `retentionDays`",
     ):
         assert limit in said
     assert operations.MOST_FAILURES == 5
-    assert "after five such calls in a row" in PAGE
+    assert "after five such invocations in a row" in PAGE
 
 
 def test_its_handler_is_found_to_be_durable(tmp_path):

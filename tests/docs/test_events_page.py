@@ -1,4 +1,4 @@
-"""docs/events.md says what is taken, sent and answered, and its examples work."""
+"""The event reference lists the real event types and errors, and its examples are valid."""
 
 import itertools
 import json
@@ -23,9 +23,9 @@ from service import strict_json
 from service.cloudevents import decode
 from service.errors import error_response
 from service.request_context import begin
-from tests.docs.pages import ROOT, blocks, first_cells, named, rows, section
+from tests.docs.pages import blocks, first_cells, named, read_page, rows, section
 
-EVENTS = (ROOT / "docs" / "events.md").read_text()
+EVENTS = read_page("reference/event-api") + read_page("reference/event-types")
 JSON_EXAMPLES = blocks(EVENTS, "json")
 EVENT_EXAMPLES = [text for text in JSON_EXAMPLES if "specversion" in text]
 
@@ -46,7 +46,7 @@ class Curl:
 
 
 def curls():
-    """Return every curl command of docs/events.md."""
+    """Return every curl command of the event reference."""
     commands = [block for block in blocks(EVENTS, "sh") if block.startswith("curl ")]
     return [Curl(command) for command in commands]
 
@@ -61,8 +61,8 @@ def accepted(headers, body):
     )
 
 
-TAKEN = section(EVENTS, "## Types that are taken").partition("\n### ")[0]
-SENT = section(EVENTS, "## Events that the platform sends").partition("\n### ")[0]
+TAKEN = section(EVENTS, "## Events that the platform accepts").partition("\n### ")[0]
+SENT = section(EVENTS, "## Events that the platform emits").partition("\n### ")[0]
 
 
 def test_the_table_of_taken_types_names_exactly_those_that_are_taken():
@@ -70,7 +70,7 @@ def test_the_table_of_taken_types_names_exactly_those_that_are_taken():
 
 
 def test_types_that_are_refused_are_sent_by_the_platform_or_said_not_to_be():
-    neither = first_cells(section(EVENTS, "## Types that are refused by name"))
+    neither = first_cells(section(EVENTS, "## Reserved event types"))
 
     assert first_cells(SENT) & neither == set()
     assert (first_cells(SENT) | neither) - set(SERVED) == NOT_SERVED
@@ -79,7 +79,7 @@ def test_types_that_are_refused_are_sent_by_the_platform_or_said_not_to_be():
 def test_the_page_says_which_types_the_broker_does_not_bring_to_the_service():
     from components.settings import EVENT_TYPES
 
-    (paragraph,) = [text for text in TAKEN.split("\n\n") if text.startswith("The Broker brings")]
+    (paragraph,) = [text for text in TAKEN.split("\n\n") if text.startswith("The Broker delivers")]
 
     assert named(paragraph) == set(SERVED) - set(EVENT_TYPES)
 

@@ -1,16 +1,16 @@
-"""CONTRIBUTING.md and docs/architecture.md name folders, files and targets that there are."""
+"""CONTRIBUTING.md and the architecture page name only folders, files and targets that exist."""
 
 import re
 import tomllib
 
 import pytest
 
-from tests.docs.pages import ROOT, blocks, first_cells, named, section
+from tests.docs.pages import ROOT, blocks, first_cells, named, read_page, section
 
 README = (ROOT / "README.md").read_text()
 CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text()
-ARCHITECTURE = (ROOT / "docs" / "architecture.md").read_text()
-FOLDERS = first_cells(section(CONTRIBUTING, "## The folders"))
+ARCHITECTURE = read_page("reference/architecture")
+FOLDERS = first_cells(section(CONTRIBUTING, "## Repository layout"))
 
 
 def holds_python(folder):

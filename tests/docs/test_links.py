@@ -4,13 +4,21 @@ import re
 
 import pytest
 
-from tests.docs.pages import ROOT
+from tests.docs.pages import PAGES, ROOT
 
-PAGES = [
-    ROOT / "CONTRIBUTING.md",
-    *(ROOT / name / "README.md" for name in ("", "engine", "stacks", "runtimes")),
-]
-DOCS = [*PAGES, *sorted((ROOT / "docs").rglob("*.md"))]
+READMES = [ROOT / name / "README.md" for name in ("engine", "stacks", "runtimes")]
+DOCS = [*PAGES, *READMES, *sorted(ROOT.glob("examples/*/README.md"))]
+SOURCES = (
+    "automation",
+    "components",
+    "console",
+    "doctor",
+    "engine",
+    "kn_lambda",
+    "monitor",
+    "service",
+    "stacks",
+)
 
 
 def slug(heading):
@@ -31,3 +39,22 @@ def test_every_relative_link_leads_somewhere(document):
             assert anchor in {slug(h) for h in re.findall(r"^#+ (.*)$", target.read_text(), re.MULTILINE)}, (
                 link
             )
+
+
+def test_readme_lists_every_page_by_its_title():
+    table = (ROOT / "README.md").read_text().partition("## Documentation")[2]
+
+    for page in (ROOT / "docs").rglob("*.md"):
+        title = page.read_text().partition("\n")[0].removeprefix("# ")
+        assert f"[{title}]({page.relative_to(ROOT)})" in table
+
+
+@pytest.mark.parametrize("folder", SOURCES)
+def test_pages_named_in_source_files_exist(folder):
+    files = [path for path in (ROOT / folder).rglob("*") if path.suffix in (".py", ".yaml", ".html")]
+
+    for file in files:
+        for page, anchor in re.findall(r"(?<![\w/])(docs/[\w/-]+\.md)(?:#([\w-]+))?", file.read_text()):
+            assert (ROOT / page).exists(), f"{file} names {page}"
+            headings = re.findall(r"^#+ (.*)$", (ROOT / page).read_text(), re.MULTILINE)
+            assert not anchor or anchor in map(slug, headings), f"{file} names {page}#{anchor}"

@@ -1,7 +1,6 @@
-"""docs/install.md says what has to be there: APIs in versions that exist, and room for what is made."""
+"""The installation guide lists the required APIs, and the capacity that the manifests request."""
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -10,9 +9,9 @@ from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.trigger import DISPATCHER
 from doctor.capacity import NONE, asked
 from tests.components.declaring import environment
+from tests.docs.pages import ROOT, read_page
 
-ROOT = Path(__file__).parents[2]
-TEXT = (ROOT / "docs" / "install.md").read_text()
+TEXT = read_page("get-started/install")
 SCHEMAS = ROOT.parent / "shared" / "crds"
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))
 OWN = re.compile(r"(.*\.k8s\.io|core|apps|batch|policy|autoscaling)/.*")
@@ -23,7 +22,7 @@ def test_every_api_that_an_environment_is_made_of_is_a_prerequisite():
     needed = {api for text in lists for api in re.findall(r"  kubernetes:([^: ]+):", text)}
 
     missing = {api for api in needed if not OWN.fullmatch(api)} - DOCUMENTED
-    assert not missing, f"the table of operators in docs/install.md lacks {sorted(missing)}"
+    assert not missing, f"the installation guide lacks {sorted(missing)}"
 
 
 @pytest.mark.skipif(not SCHEMAS.exists(), reason="needs the operators' schemas in ../shared/crds")

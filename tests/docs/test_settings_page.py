@@ -1,4 +1,4 @@
-"""docs/settings.md names the variables that are read, and those that are required."""
+"""The reference names the variables that are read, and those that are required."""
 
 import pytest
 
@@ -10,9 +10,9 @@ from service import settings as service_settings
 from service.consumer import settings as consumer_settings
 from service.dead_letters import settings as dead_letter_settings
 from service.variables import SettingsError
-from tests.docs.pages import ROOT, first_cells, rows, section
+from tests.docs.pages import first_cells, read_page, rows, section
 
-SETTINGS = (ROOT / "docs" / "settings.md").read_text()
+SETTINGS = read_page("reference/environment-variables")
 
 
 class Listening(dict):
@@ -45,13 +45,13 @@ def function_settings(environ):
 
 COLLECTOR = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.test:4318"}
 READERS = {
-    "## The service": (service_settings.read, SettingsError),
-    "## The dead letter sink": (dead_letter_settings.read, SettingsError),
-    "## The consumer": (consumer_settings.read, SettingsError),
-    "## A function": (function_settings, wrapper_settings.InvalidSettings),
-    "## A build's monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
+    "## Control plane": (service_settings.read, SettingsError),
+    "## Dead-letter service": (dead_letter_settings.read, SettingsError),
+    "## Consumer": (consumer_settings.read, SettingsError),
+    "## Function": (function_settings, wrapper_settings.InvalidSettings),
+    "## Build monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
 }
-BESIDE_THE_SERVICE = ("## The dead letter sink", "## The consumer")
+BESIDE_THE_SERVICE = ("## Dead-letter service", "## Consumer")
 
 
 def listed(title):
@@ -77,19 +77,19 @@ def test_the_table_of_settings_names_exactly_the_variables_that_are_read(title):
     asked = asked_for(title)
     if title in BESIDE_THE_SERVICE:
         # They read all HTTP settings of the service, and have a use for some.
-        asked -= listed("## The service") - listed(title)
+        asked -= listed("## Control plane") - listed(title)
 
-    own = RESERVED if title == "## A function" else set()
+    own = RESERVED if title == "## Function" else set()
     assert listed(title) == asked | own
 
 
 def test_the_page_tells_which_variables_of_functions_are_the_platforms_own():
-    assert first_cells(section(SETTINGS, "### The platform's own")) == RESERVED
+    assert first_cells(section(SETTINGS, "### Reserved variables")) == RESERVED
 
 
 def test_the_settings_that_are_said_to_be_required_are():
     required = {
-        row[0].strip("`") for row in rows(section(SETTINGS, "## The service")) if row[1] == "required"
+        row[0].strip("`") for row in rows(section(SETTINGS, "## Control plane")) if row[1] == "required"
     }
     with pytest.raises(SettingsError) as caught:
         service_settings.read({})

@@ -1,0 +1,17 @@
+"""Parses the manual's example specifications as the control plane does."""
+
+from automation.events.model import FunctionDeploy
+from automation.events.parser import parse
+
+
+def parse_command(kind, data):
+    """Return the deployment that a command event describes; raises InvalidEvent."""
+    attributes = {
+        "specversion": "1.0",
+        "id": "1",
+        "source": "ci",
+        "type": f"io.knative.lambda.command.{kind}",
+    }
+    event = parse(attributes, data, correlation_id="c", traceparent=None)
+    assert isinstance(event, FunctionDeploy)
+    return event
