@@ -77,7 +77,7 @@ class Field:
     @property
     def is_spare(self) -> bool:
         """Whether it is an alias or has no effect. It is shown only if it has a value."""
-        return self.help.startswith(("The same", "Ignored"))
+        return self.help.startswith(("An alias of", "Ignored"))
 
     def uses_others(self, names: Container[str]) -> bool:
         """Return whether one of the names belongs to a collapsed field, or to a field inside one."""

@@ -73,7 +73,7 @@ async def _undecided(console: Console) -> int:
 async def _not_found(request: Request) -> Response:
     if not request.path_params["rest"]:
         return RedirectResponse(functions.PATH)
-    raise NotFound("page not found")
+    raise NotFound("the console has no page at this URL")
 
 
 async def _static_file(request: Request) -> Response:

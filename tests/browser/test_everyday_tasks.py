@@ -53,7 +53,7 @@ async def test_which_function_fails_today_and_why(page):
 
 async def test_failed_calls_are_sent_again_once_the_function_is_mended(page, world):
     await page.goto(f"{page.home}/functions/{PRICES}")
-    await page.get_by_role("link", name="Retry 3").press("Enter")
+    await page.get_by_role("link", name="Retry all 3").press("Enter")
     await page.get_by_role("heading", name="Retry 3 failed invocations").wait_for()
     await look(page)
     await page.get_by_role("button", name="Retry 3 invocations").press("Enter")

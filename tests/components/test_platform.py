@@ -125,7 +125,7 @@ def test_an_environment_with_a_namespace_of_its_own_is_named_by_it_throughout():
 def test_pods_without_rights_in_aws_are_warned_of():
     (of_both,), (of_one,) = environment().warnings, having("buildRoleArn").warnings
     assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
-    assert "or serviceRoleArn to roles" in of_one
+    assert "or set serviceRoleArn to existing roles" in of_one
     assert having("awsOidcIssuerUrl").warnings == having(**ELSEWHERE).warnings == []
 
 

@@ -52,7 +52,7 @@ async def test_errors_are_pages(reader):
         (f"/console/runs/{'0' * 16}", 404, "run not found"),
         ("/console/runs/x", 404, "run not found"),
         ("/console?phase=gone", 400, "phase"),
-        ("/console/nothing/here", 404, "page not found"),
+        ("/console/nothing/here", 404, "the console has no page at this URL"),
     ]:
         shows(page := await reader.get(path), said, status=status)
         assert page.headers["content-type"].startswith("text/html")
@@ -141,7 +141,7 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
         page,
         "3 invocations failed since revision 2 KeyError: 'vat' in parser.py, line 8",
         "after a change by Ada. Revision 1 did not have this failure. Roll back to revision 1",
-        "3 times, last 1 min ago order 10489 , order 10467 , order 10451",
+        "3 times, most recently 1 min ago order 10489 , order 10467 , order 10451",
         "Ada deployed revision 2 fix rounding 26 min ago , a1b2c3d , 2 files",
         "Ben deployed revision 1 prices with many items",
         "order 10493: 1 items",

@@ -55,7 +55,7 @@ async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_ma
 
 @cases(
     ("Retry all", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
-    ("Retry 3", "Error: KeyError: 'vat'", [10451, 10467, 10489]),
+    ("Retry all 3", "Error: KeyError: 'vat'", [10451, 10467, 10489]),
 )
 async def test_failed_calls_are_retried_together_once_their_number_is_confirmed(
     link, said, sent, mia, shopping
