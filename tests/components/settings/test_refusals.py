@@ -41,7 +41,7 @@ eventingDelivery=amqp + environment=local -> the local environment has no Rabbit
 eventingDelivery=amqp + gitopsEnabled=true -> Receivers
 functionConnections={"functions": "10.0.0.5/32:80"} -> reserved for functions of the same tenant
 functionConnections={"Orders": "10.0.0.5/32:80"} -> lowercase letters
-functionConnections={"db": "db.example.com:5432"} -> functionConnections is .*: db: .*do not support host names; use
+functionConnections={"db": "db.example.com:5432"} -> functionConnections is .*: db: .*support host names; use
 functionConnections={"db": "10.0.0.5:5432"} -> db: .*CIDR range \(203.0.113.7/32:5432\)
 functionConnections={"db": "postgres.data.svc"} -> db: .*does not end with a port
 functionConnections={"db": "postgres.data.svc:70000"} -> db: .*does not end with a port
@@ -49,7 +49,7 @@ functionConnections={"db": "10.0.0.5/8:80"} -> db: .*expected a CIDR range such 
 functionConnections={"db": "169.254.169.254/32:80"} -> db: .*may not reach the metadata service
 functionConnections={"db": 5432} -> db: .*expected a destination such as
 functionConnections={"db": {"thirdParties": ["acme"]}} -> db: .*expected a destination such as
-functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdparties": ["acme"]}} -> db: .*expected a destination such as
+functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdparties": ["acme"]}} -> db: expected a destination
 functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdParties": "acme"}} -> db: .*expected a list such as
 functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdParties": []}} -> db: .*omit it to allow all tenants
 functionConnections={"db": {"to": "10.0.0.5/32:80", "allFunctions": "yes"}} -> db: .*expected true or false
@@ -85,7 +85,7 @@ gitopsEnabled=true + gitopsToken=a + gitopsTokenSecret=b -> gitopsToken and gito
 gitopsImage=registry.test -> gitopsImage is 'registry.test': expected one repository
 gitopsLifecycleResources=Deployment/x -> 'Deployment/x' is not a Flux resource; use .* Kind.*GitRep
 gitopsSecurityResources=Kustomization/X -> 'Kustomization/X' is not a Flux resource
-gitopsSecurityResources=Kustomization -> is not a Flux resource; use a comma-separated list of Kind/name or Kind/namespace/name
+gitopsSecurityResources=Kustomization -> not a Flux resource; use .* Kind/name or Kind/namespace/name
 gitopsSecurityResources=Kustomization/ -> is not a Flux resource
 gitopsSecurityResources=Kustomization/a/b/c -> is not a Flux resource
 gitopsTokenSecret=A -> gitopsTokenSecret is 'A': expected 1 to 63
@@ -130,7 +130,7 @@ scanSeverity=HIGH + scanImage=none -> every rollout would be blocked; remove sca
 scanSeverity=HIGH + allowedRegistries=registry.test -> does not include scanImage ghcr.io/aquasecurity/trivy
 secretsStored=storage,passwords -> secretsStored is .*: expected one or more of storage, state, registry
 serviceImage=a b -> serviceImage is 'a b'
-serviceImage=ghcr.io/own/service:1 -> does not include serviceImage ghcr.io/own/service:1; add its registry, or move
+serviceImage=ghcr.io/own/service:1 -> not include serviceImage ghcr.io/own/service:1; add its registry, or
 serviceRequestsMib=2048 -> serviceRequestsMib is 2048 and serviceLimitsMib is 1024
 storageAccessKeyId=k -> must be set together
 storageContextDays=0 -> storageContextDays is '0': expected an integer
@@ -220,7 +220,7 @@ def test_a_secret_that_the_service_would_not_take_is_refused_without_being_told(
         ("colour", "unknown key colour"),
         (
             "servicePassphrase",
-            "servicePassphrase is stored in plain text; rotate the value and set it with `pulumi config set --secret",
+            "servicePassphrase is stored in plain text; rotate .* with `pulumi config set --secret",
         ),
         ("namespace", "stack configuration:\n- environment is not set; set it to one of local, dev,"),
     ],

@@ -38,7 +38,7 @@ python -m engine config set --stack dev KEY VALUE
 - `{env}` stands for the value of `environment`.
 - Key names use *third party* for a tenant, *calls* for invocations and *service* for the control plane.
 
-The [installation guide](../install.md) shows the keys that most environments set.
+The [installation guide](../get-started/install.md) shows the keys that most environments set.
 """
 
 PROVIDER_KEYS = """\
@@ -76,14 +76,19 @@ SECTIONS = (
     Section(
         "Network and admission policies",
         "allowedRegistries|mesh|apiServer|(serving|ingress|monitoring|notifi)Namespace",
-        "See [Security](../security.md) for the policies that these keys configure.",
+        "See [Networking](../operations/networking.md) and [Security](../operations/security.md) for the\n"
+        "policies that these keys configure.",
     ),
     Section(
         "Events and dead letters",
         "eventing|subscriber|broker|emits|sink|scheduler|deadLetter",
-        "See [Events](../events.md) for the events that the platform receives and publishes.",
+        "See [Event types](event-types.md) for the events that the platform receives and publishes.",
     ),
-    Section("Approval gates and drift detection", "gate|drift", "See [Plans](../plans.md) for examples."),
+    Section(
+        "Approval gates and drift detection",
+        "gate|drift",
+        "See [Approvals](../guides/approvals.md) for examples.",
+    ),
     Section("Functions", "function(Architecture|Image|Durable|Own|Connections|Https|Shared)"),
     Section("Public functions", "function(Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
@@ -92,7 +97,7 @@ SECTIONS = (
     Section(
         "Builds",
         "build(?!Role)",
-        "See [Builds](../builds.md) for private packages, code-only builds and vulnerability scans.",
+        "See [Builds](../guides/builds.md) for private packages and code-only builds.",
     ),
     Section("Vulnerability scans", "scan"),
     Section(
@@ -122,8 +127,8 @@ SECTIONS = (
     Section(
         "Authentication, signatures and single sign-on",
         "service(Api|Sign|Attestation|Webhook)|identity",
-        "See [Security](../security.md) for tokens, permissions and signatures, and\n"
-        "[Console](../console.md) for single sign-on.",
+        "See [Authentication](../operations/authentication.md) for tokens, permissions and signatures, and\n"
+        "[Console](../guides/console.md) for single sign-on.",
     ),
     Section(
         "RabbitMQ",
@@ -164,13 +169,13 @@ SECTIONS = (
     Section(
         "GitOps",
         "gitops",
-        "These keys have no effect unless `gitopsEnabled` is true. See [GitOps](../gitops.md).",
+        "These keys have no effect unless `gitopsEnabled` is true. See [GitOps](../operations/gitops.md).",
     ),
     Section(
         "Observability",
         "observability",
-        "Monitors and alert rules require prometheus-operator. [Operations](../operations.md) shows how to\n"
-        "install it, together with Prometheus and Grafana, in one command.",
+        "Monitors and alert rules require prometheus-operator. [Monitoring](../operations/monitoring.md)\n"
+        "shows how to install it, together with Prometheus and Grafana, in one command.",
     ),
 )
 

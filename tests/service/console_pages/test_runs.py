@@ -125,7 +125,10 @@ async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shoppin
     page = await mia.get(f"/console/runs/{run}/way")
 
     text = words(page)
-    way = "shop/checkout new order .* shop/checkout invocation e-1 succeeded .* shop/prices .* &lt;b id=injected"
+    way = (
+        "shop/checkout new order .* shop/checkout invocation e-1 succeeded .* "
+        "shop/prices .* &lt;b id=injected"
+    )
     assert re.search(way, text)
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text
     assert (await mia.get(f"/console/runs/{shopping.failed}/way")).status_code == 404
