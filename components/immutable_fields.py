@@ -104,7 +104,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
 }
 """By apiVersion and kind."""
 
-_GUIDE: Final = "docs/install.md, What cannot change in place"
+_GUIDE: Final = "docs/operations/maintenance.md#immutable-fields"
 
 
 def kind_of(manifest: Manifest) -> str:

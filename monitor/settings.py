@@ -1,6 +1,6 @@
 """The monitor's settings from environment variables.
 
-docs/settings.md lists the variables.
+docs/reference/environment-variables.md lists the variables.
 """
 
 import datetime

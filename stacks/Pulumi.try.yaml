@@ -1,4 +1,4 @@
-# An evaluation setup for a single-node cluster such as kind, k3d or minikube. See docs/install.md.
+# An evaluation setup for a single-node cluster such as kind, k3d or minikube. See docs/get-started/install.md.
 config:
   knative-lambda:environment: dev
   knative-lambda:namespace: knative-lambda-try

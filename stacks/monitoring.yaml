@@ -1,5 +1,5 @@
 # Helm values for the kube-prometheus-stack chart. Use them to install Prometheus, Alertmanager and Grafana in a cluster
-# that has no monitoring. See docs/operations.md.
+# that has no monitoring. See docs/operations/monitoring.md.
 prometheus:
   prometheusSpec:
     # Select monitors and rules even if they lack the chart's release label.

@@ -32,7 +32,7 @@ def test_tests_of_the_engine_run_for_the_engine_and_for_what_it_stands_on():
         ),
         pytest.param("runtimes/go/wrapper/routes.go", "tests/runtimes/test_routes.py", id="a runtime"),
         pytest.param("service/openapi.yaml", "tests/service/test_openapi_answers.py", id="a document"),
-        pytest.param("docs/events.md", "tests/docs/test_events_page.py", id="a page"),
+        pytest.param("docs/reference/event-api.md", "tests/docs/test_events_page.py", id="a page"),
         pytest.param("tests/service/conftest.py", "tests/service/test_events.py", id="fixtures"),
         pytest.param("tests/docs/test_links.py", "tests/docs/test_links.py", id="a test"),
         pytest.param("local/processes.py", "tests/e2e/test_main_path.py", id="the local platform"),

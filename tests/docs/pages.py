@@ -8,8 +8,8 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").r
 
 
 def read_page(name):
-    """Return the text of a page of the manual, such as `guides/builds`."""
-    return (ROOT / "docs" / f"{name}.md").read_text()
+    """Return the text of a page of the manual, such as `guides/builds.md`."""
+    return (ROOT / "docs" / name).read_text()
 
 
 def blocks(text, language):

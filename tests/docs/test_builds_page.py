@@ -9,7 +9,7 @@ from components.settings.builds import EXECUTOR_IMAGE
 from monitor.failures import Reason
 from tests.docs.pages import read_page
 
-PAGE = read_page("guides/builds")
+PAGE = read_page("guides/builds.md")
 
 
 def cells(header):
@@ -31,4 +31,4 @@ def test_the_table_of_failures_has_every_reason():
 
 
 def test_the_executor_that_is_verified_is_the_one_that_runs():
-    assert EXECUTOR_IMAGE.partition("@")[2] in read_page("operations/security")
+    assert EXECUTOR_IMAGE.partition("@")[2] in read_page("operations/security.md")

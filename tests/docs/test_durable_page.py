@@ -7,7 +7,7 @@ from automation.events.configuration import Durable
 from kn_lambda.project_files import contents_of
 from tests.docs.pages import read_page
 
-PAGE = read_page("guides/durable-functions")
+PAGE = read_page("guides/durable-functions.md")
 
 
 def test_the_limits_are_those_that_hold():

@@ -25,7 +25,7 @@ from service.errors import error_response
 from service.request_context import begin
 from tests.docs.pages import blocks, first_cells, named, read_page, rows, section
 
-EVENTS = read_page("reference/event-api") + read_page("reference/event-types")
+EVENTS = read_page("reference/event-api.md") + read_page("reference/event-types.md")
 JSON_EXAMPLES = blocks(EVENTS, "json")
 EVENT_EXAMPLES = [text for text in JSON_EXAMPLES if "specversion" in text]
 

@@ -9,7 +9,7 @@ from tests.docs.pages import ROOT, blocks, first_cells, named, read_page, sectio
 
 README = (ROOT / "README.md").read_text()
 CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text()
-ARCHITECTURE = read_page("reference/architecture")
+ARCHITECTURE = read_page("reference/architecture.md")
 FOLDERS = first_cells(section(CONTRIBUTING, "## Repository layout"))
 
 

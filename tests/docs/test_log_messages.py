@@ -31,10 +31,10 @@ def phrases(folder):
 
 def test_every_log_line_that_is_explained_is_written():
     written = {text for folder in PROGRAMS for text in phrases(folder)}
-    explained = first_cells(section(read_page("operations/logs-and-traces"), "## Log messages"))
+    explained = first_cells(section(read_page("operations/logs-and-traces.md"), "## Log messages"))
 
     assert len(explained) >= 15
-    runbooks = " ".join(read_page("operations").split())
+    runbooks = " ".join(read_page("operations.md").split())
     searched = set(re.findall(r"(?:Search the log for|, or for) `([^`]+)`", runbooks))
 
     assert len(searched) >= 5

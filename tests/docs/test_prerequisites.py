@@ -11,7 +11,7 @@ from doctor.capacity import NONE, asked
 from tests.components.declaring import environment
 from tests.docs.pages import ROOT, read_page
 
-TEXT = read_page("get-started/install")
+TEXT = read_page("get-started/install.md")
 SCHEMAS = ROOT.parent / "shared" / "crds"
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))
 OWN = re.compile(r"(.*\.k8s\.io|core|apps|batch|policy|autoscaling)/.*")

@@ -12,7 +12,7 @@ from service.dead_letters import settings as dead_letter_settings
 from service.variables import SettingsError
 from tests.docs.pages import first_cells, read_page, rows, section
 
-SETTINGS = read_page("reference/environment-variables")
+SETTINGS = read_page("reference/environment-variables.md")
 
 
 class Listening(dict):

@@ -30,7 +30,7 @@ def test_an_example_answers_as_expected_and_a_greeting_needs_no_data(run, name):
 
 @by_language("fence, ending", python=[("python", "py")], nodejs=[("js", "js")], go=[("go", "go")])
 def test_the_handlers_of_the_manual_do_the_same_in_every_language(run, fence, ending):
-    blocks = re.findall(rf"(?ms)^```{fence}\n(.*?)^```", (ROOT / "docs/functions.md").read_text())
+    blocks = re.findall(rf"(?ms)^```{fence}\n(.*?)^```", (ROOT / "docs/guides/handlers.md").read_text())
     code = next(one for one in blocks if "order seen" in one)
     function = run({f"parser.{ending}": code, "go.mod": "module parser\n\ngo 1.24\n"})
     assert function.send({"order": "17"}).result == {"order": "17", "sender": "network.notifi.acme"}

@@ -218,8 +218,8 @@ FIELDS: Final = {
     "durable.retentionDays": Field(
         _code(Durable.retention_days), "durable: {retentionDays: 30}", aliases=("retention_days",)
     ),
-    "build": Field(_NONE, "build: {forceRebuild: true}"),
-    "build.forceRebuild": Field("`false`", "build: {forceRebuild: true}", aliases=("force",)),
+    "build": Field(_NONE, "build: {force: true}"),
+    "build.force": Field("`false`", "build: {force: true}", aliases=("forceRebuild",)),
     "source": Field(
         "the folder that `kn-lambda deploy` uploads", _BUCKET, "deploy.md#deploy-without-the-cli"
     ),

@@ -27,7 +27,7 @@ def quantiles(buckets: str, window: str, *levels: float) -> dict[str, str]:
 def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[Panel, Panel]:
     """Return panels of the pods' warnings and errors: counted by message, and line by line.
 
-    `message` is the field of the JSON line (docs/operations.md) with the message.
+    `message` is the field of the JSON line (docs/operations/logs-and-traces.md) with the message.
     """
     bad = f'{lines(scope.namespace, pods)} | json | level=~"warn|warning|error|critical"'
     counted = {

@@ -100,7 +100,7 @@ def test_logs_are_asked_for_by_fields_that_are_written():
     fields = set(", ".join(re.findall(r"by \(([^)]*)\)", " ".join(asked))).split(", "))
     assert len(asked) == 2 * 4
     assert all('{namespace="knative-lambda-dev", pod=~"(' in query and "| json |" in query for query in asked)
-    assert fields <= set(re.findall(r"`([\w.]+)`", (ROOT / "docs/operations.md").read_text()))
+    assert fields <= set(re.findall(r"`([\w.]+)`", (ROOT / "docs/operations/logs-and-traces.md").read_text()))
 
 
 PODS = "knative-lambda-builder-1 lambda-a-b-00001-deployment-1 kaniko-build-a-b-1-x lambda-a-b-dispatcher-1"

@@ -1,4 +1,4 @@
-"""Queries ask for what is exposed, count each call once, and docs/operations.md says what there is."""
+"""Queries ask for what is exposed, count each call once, and the manual documents metrics and alerts."""
 
 import dataclasses
 import hashlib
@@ -126,7 +126,7 @@ def test_one_question_of_the_console_tells_of_a_minute(promtool):
     promtool([objectives.calls_rule(SCOPE)], evaluated(given, *asked, interval="15s"))
 
 
-PAGE = (ROOT / "docs/operations.md").read_text()
+PAGE = (ROOT / "docs/operations.md").read_text() + (ROOT / "docs/operations/monitoring.md").read_text()
 
 
 def part(title):
@@ -147,16 +147,16 @@ def test_the_tables_of_metrics_are_what_the_service_and_a_function_expose(servic
                 found.setdefault(re.sub("_(bucket|sum|count)$", "", name), set()).update(names)
         return found
 
-    assert documented("### The automation service") == exposed(service_series)
-    assert documented("### A function", "function", "namespace") == exposed(function_series)
+    assert documented("## Control plane metrics") == exposed(service_series)
+    assert documented("## Function metrics", "function", "namespace") == exposed(function_series)
 
 
 def test_objectives_and_what_is_recorded_for_them_are_documented():
     guards = (objectives.requests(urgency.guard) for urgency in objectives.URGENCIES)
     for name in (*map(objectives.ratio, objectives.WINDOWS), *guards):
-        assert re.search(f"`({name}|{re.split('[_e]', name)[-1]})`", part("### Recorded")), name
+        assert re.search(f"`({name}|{re.split('[_e]', name)[-1]})`", part("## Recording rules")), name
     for promise in objectives.objectives(SCOPE):
-        assert part("## Objectives").count(f"\n| `{promise.name}` | {promise.percent:g} %") == 1
+        assert part("## Service level objectives").count(f"\n| `{promise.name}` | {promise.percent:g}%") == 1
 
 
 def test_every_alert_has_a_runbook_that_says_how_urgent_it_is_and_what_to_do():
@@ -165,6 +165,6 @@ def test_every_alert_has_a_runbook_that_says_how_urgent_it_is_and_what_to_do():
     assert set(re.findall(r"\]\(#([\w-]+)\)", PAGE)) <= headings
     assert runbooks == [*dict.fromkeys(alert.name for alert in alerts(SCOPE))]
     for alert in alerts(SCOPE):
-        time = "at once" if alert.lasts == "0m" else f"after {alert.lasts.removesuffix('m')} min"
+        time = "immediately" if alert.lasts == "0m" else f"after {alert.lasts.removesuffix('m')} min"
         assert f"{alert.severity}, {time}" in " ".join(part(f"### {alert.name}").split())
         assert "\n- " in part(f"### {alert.name}")
