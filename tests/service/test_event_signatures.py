@@ -100,7 +100,8 @@ def test_a_binary_event_is_signed_with_its_attributes_in_the_order_of_their_name
 
 
 async def test_the_shell_example_of_the_manual_signs(client, tmp_path):
-    manual, message = (Path(__file__).parents[2] / "docs" / "events.md").read_text(), structured()
+    manual = (Path(__file__).parents[2] / "docs" / "reference" / "event-api.md").read_text()
+    message = structured()
     (example,) = [text for text in re.findall(r"(?ms)^```bash\n(.*?)^```", manual) if "webhook-id" in text]
     (tmp_path / "curl").write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
     (tmp_path / "curl").chmod(0o755)

@@ -62,7 +62,8 @@ def report(diagnosis=None, digest=None):
     return {"type": dict(sent.headers)["ce-type"], "data": json.loads(sent.body)}
 
 
-DOCUMENT = (Path(__file__).parents[3] / "docs" / "events.md").read_text()
+REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
+DOCUMENT = "".join((REFERENCE / name).read_text() for name in ("event-api.md", "event-types.md"))
 BLOCKS = re.findall(r"^```json\n(.*?)^```", DOCUMENT, re.DOTALL | re.MULTILINE)
 
 
