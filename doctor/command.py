@@ -34,7 +34,7 @@ from kubernetes_client.rest import ApiError, Client, Unreachable
 
 _STYLES: Final[Mapping[State, str]] = {State.OK: "green", State.NOTE: "yellow", State.MISSING: "bold red"}
 
-_LABELS: Final = {"rights": "permissions", "room": "capacity"}
+_LABELS: Final = {"rights": "permissions", "room": "capacity", "Knative's operator": "Knative Operator"}
 """Table labels of the checks whose name in JSON output is different."""
 
 _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]]] = {

@@ -9,6 +9,7 @@ from components.manifests.knative import FOR_DOMAINS, KnativeArgs, serving
 from components.manifests.network_policies import NetworkArgs, network_policies
 from doctor import capacity, operators, public_addresses
 from doctor.cluster import DEFAULT_CLASS, Cluster, rights, storage_class, version
+from doctor.command import _LABELS
 from doctor.environment import objects
 from doctor.network import cilium, gateway, policies
 from doctor.secrets_at_rest import encryption
@@ -294,13 +295,14 @@ def test_knative_is_left_to_the_stack_that_installs_it_or_taken_as_it_is():
 
 @pytest.mark.parametrize(("place", "operator"), list(enumerate(operators.OPERATORS)))
 def test_operators_come_after_what_they_need_and_in_the_release_of_the_docs(place, operator):
-    page = (DOCS / "install.md").read_text().splitlines()
-    row = next(line for line in page if line.startswith(f"| {operator.name} |"))
+    page = (DOCS / "get-started" / "install.md").read_text().splitlines()
+    label = _LABELS.get(operator.name, operator.name)
+    row = next(line for line in page if line.startswith(f"| {label} |"))
     release = operator.release.removeprefix("knative-").removeprefix("v")
-    commands = " ".join((DOCS / "operations.md").read_text().replace("\\\n", "").split())
+    commands = " ".join((DOCS / "operations" / "monitoring.md").read_text().replace("\\\n", "").split())
 
     assert set(operator.after) <= {one.name for one in operators.OPERATORS[:place]}
-    assert f"| {release}{'' if operator.tried else ', from its definitions'} |" in row
+    assert f"| {release}{'' if operator.tried else ', CRDs only'} |" in row
     is_chart = "prometheus" in operator.name
     assert operator.install in commands if is_chart else operator.release in operator.install
 

@@ -14,7 +14,7 @@ from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.world import ROOT, answer, handlers, parsed, refused, saying, written
 
-PAGE = (ROOT / "docs" / "kn-lambda.md").read_text()
+PAGE = (ROOT / "docs" / "guides" / "using-the-cli.md").read_text()
 REFERENCE = (ROOT / "docs" / "reference" / "cli.md").read_text()
 GROUPS = {name.split()[0] for name in (*COMMANDS, *ALIASES)}
 IN_TABLES = [one for row in re.findall(r"(?m)^\| .+ \| (.+) \|$", PAGE) for one in row.split("`")[1::2]]

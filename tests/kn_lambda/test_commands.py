@@ -209,7 +209,11 @@ def entry(**fields):
 )
 def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(flags, text, printed, cli):
     lines = stream(unread={"message": "no route"}, message=logged(text), end={})
-    assert cli(f"logs orders {flags}", lines) == (0, printed and f"10:00:01 [pod pod-a]  {printed}\n", "no route\n")
+    assert cli(f"logs orders {flags}", lines) == (
+        0,
+        printed and f"10:00:01 [pod pod-a]  {printed}\n",
+        "no route\n",
+    )
 
 
 @cases(("never", "", False), ("always", None, True))

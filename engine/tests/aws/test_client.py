@@ -15,7 +15,7 @@ def test_a_refusal_names_the_request_the_code_and_a_remedy_and_leaves_nothing_pe
     refuse_times(cloud, "create_bucket", 1, "AccessDenied", "you shall not")
 
     with pytest.raises(
-        UpdateFailed, match=r"s3:create_bucket failed with AccessDenied.*you shall not; allow this"
+        UpdateFailed, match=r"s3:create_bucket failed with AccessDenied.*you shall not; grant this"
     ):
         cloud.up(bucket())
 

@@ -36,7 +36,7 @@ def test_a_bucket_that_exists_already_is_not_taken_over(cloud: Cloud) -> None:
     )
 
     for region in ("eu-west-1", "us-east-1"):
-        with pytest.raises(UpdateFailed, match=r"BucketAlreadyOwnedByYou|exists already"):
+        with pytest.raises(UpdateFailed, match=r"BucketAlreadyOwnedByYou|already exists"):
             cloud.up(bucket(bucket="mine"), aws_region=region)
 
     cloud.destroy()

@@ -1,4 +1,4 @@
-"""Commands and flags are those that docs/cli.md shows, and mistakes are told with what is allowed."""
+"""Commands and flags match docs/reference/engine-cli.md, and usage errors list the allowed values."""
 
 import argparse
 import re
@@ -13,8 +13,8 @@ from engine.cli.arguments import Parser
 from engine.cli.main import COMMANDS
 from engine.tests.cli.conftest import Shop
 
-TEXT = (Path(__file__).parents[3] / "docs" / "cli.md").read_text()
-THERE = TEXT.partition("\n## Not there\n")[0]
+TEXT = (Path(__file__).parents[3] / "docs" / "reference" / "engine-cli.md").read_text()
+THERE = TEXT.partition("\n## Unsupported features\n")[0]
 OTHER_PROGRAMS = {"--force-conflicts"}
 
 
