@@ -276,6 +276,8 @@ The servers enforce this same table. A server does not start if it has a route t
   header `Authorization: Bearer <token>`.
 - "Token or session" means that the route also accepts a console session or an identity provider's token.
   With these credentials, requests other than GET must come from a console page.
+- A signature is required only if the stack sets `serviceSignatureKeys`. If it also sets `serviceSignedPaths`,
+  only those paths require one.
 - The Broker cannot sign its requests, so its routes require no credentials. Network policies must keep other
   clients away from those ports.
 - Most events require the `deploy` permission. This also applies to an event that the console sends.

@@ -31,7 +31,7 @@ MAX_SIGNATURES: Final = 16
 """Signatures that are checked in one header; a sender that rotates its key sends two."""
 
 _VERSION: Final = "v1,"
-_SEND: Final = "see docs/events.md#signatures"
+_SEND: Final = "see docs/reference/event-api.md#sign-an-event"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1053,7 +1053,7 @@ components:
       additionalProperties: false
     CloudEvent:
       type: object
-      description: A CloudEvent 1.0. See docs/events.md for the event types and their data.
+      description: A CloudEvent 1.0. See docs/reference/event-types.md for the event types and their data.
       properties:
         specversion: {const: '1.0'}
         id: {type: string, minLength: 1}
@@ -1733,7 +1733,7 @@ components:
       required: [sha256, bucket, key, size_bytes]
       additionalProperties: false
       description: Use `bucket` and `key` in `spec.source.s3` of a function spec.
-    DeadLetters: {type: object, description: See docs/operations.md.}
+    DeadLetters: {type: object, description: See docs/operations/dead-letter-queue.md.}
     Holder:
       type: object
       properties:

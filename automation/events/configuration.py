@@ -16,7 +16,7 @@ from components.manifests.kept_calls import Keeping
 # applies.
 
 HANDLER_EVENT: Final = "HANDLER_EVENT"
-"""Environment variable that says what handlers get, one of HANDLER_EVENTS; see docs/functions.md."""
+"""Selects the format of a handler's input, one of HANDLER_EVENTS. See docs/guides/handlers.md."""
 
 VARIABLE: Final = "env."
 """Comes before the name of an environment variable among other settings."""

@@ -147,7 +147,7 @@ def _shares(rollout: Rollout | None) -> tuple[int, ...]:
 
 def _split(origin: Rollout | None, rollout: Rollout | None) -> str:
     """Return the shares that the newest revision gets one after the other, and from which revision."""
-    source = f" from revision {origin.stable}" if origin and origin.stable else ""
+    source = f" in place of revision {origin.stable}" if origin and origin.stable else ""
     if rollout is None or _share(rollout) == 100:
         return f"all traffic{source}"
     pause = rollout.policy.pause_seconds

@@ -199,7 +199,7 @@ class FunctionSettings(Group):
     )
     """Named egress destinations in addition to port 443, such as `{"orders-db": "postgres.data.svc:5432"}`.
 
-    A function can reach a destination only if it requests it by name.
+    A function must request a destination by name, unless the destination has `allFunctions`.
 
     Type: JSON object.
     """

@@ -1,6 +1,6 @@
 """The commands and their aliases, equal to Pulumi's where Pulumi has them.
 
-`main` runs them. docs/cli.md has examples, which a test parses.
+`main` runs them. docs/reference/engine-cli.md has examples, which a test parses.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """Settings of the consumer, read once from environment variables; all mistakes are reported at once.
 
-docs/settings.md lists the variables.
+docs/reference/environment-variables.md lists the variables.
 """
 
 from collections.abc import Mapping

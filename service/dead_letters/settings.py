@@ -1,6 +1,6 @@
 """Settings of the dead letter service, read once from environment variables. All mistakes are reported.
 
-docs/settings.md lists the variables.
+docs/reference/environment-variables.md lists the variables.
 """
 
 from collections.abc import Mapping

@@ -56,29 +56,29 @@ REFUSED = [
     pytest.param(
         FUNCTION,
         lambda spec: spec.update(hostNetwork=True, hostIPC=True),
-        "function pod: namespaces of the node: hostNetwork, hostIPC; none are allowed; remove these fields",
+        "function pod: host namespaces: hostNetwork, hostIPC; host namespaces are not allowed; remove",
         id="host-namespaces",
     ),
     pytest.param(
-        BUILD, lambda spec: spec.update(hostPID=True), "the node: hostPID; none", id="build-host-pid"
+        BUILD, lambda spec: spec.update(hostPID=True), "host namespaces: hostPID;", id="build-host-pid"
     ),
     pytest.param(
         FUNCTION,
         add_volume(hostPath={"path": "/var/run"}),
-        "directories of the node: extra=/var/run; no hostPath volume is allowed; use an emptyDir",
+        "hostPath volumes: extra=/var/run; hostPath volumes are not allowed; use an emptyDir",
         id="host-path",
     ),
     pytest.param(
         BUILD,
         add_volume(hostPath={"path": "/"}),
-        "build pod: directories of the node: extra=/;",
+        "build pod: hostPath volumes: extra=/;",
         id="build-host-path",
     ),
     pytest.param(
         FUNCTION,
         of_first(lambda container: container.update(image="docker.io/library/python:3.11")),
-        "images of foreign registries: function=docker.io/library/python:3.11;"
-        " allowed are registry.test; push the image there, or add its registry",
+        "images from disallowed registries: function=docker.io/library/python:3.11;"
+        " allowed registries: registry.test; push the image to one of them, or add its registry",
         id="foreign-registry",
     ),
     pytest.param(
@@ -90,14 +90,16 @@ REFUSED = [
     pytest.param(
         FUNCTION,
         of_first(lambda container: container.update(image="python:3.11")),
-        "foreign registries: function=python:3.11",
+        "disallowed registries: function=python:3.11",
         id="image-without-a-registry",
     ),
-    pytest.param(BUILD, init_container, "foreign registries: first=registry.evil/x:1", id="init-container"),
+    pytest.param(
+        BUILD, init_container, "disallowed registries: first=registry.evil/x:1", id="init-container"
+    ),
     pytest.param(
         FUNCTION,
         of_first(lambda container: container["resources"]["limits"].pop("memory")),
-        "containers without limits: function; every container needs resources.limits of cpu and memory",
+        "containers without limits: function; every container must set resources.limits for cpu and memory",
         id="no-memory-limit",
     ),
     pytest.param(
@@ -109,7 +111,8 @@ REFUSED = [
     pytest.param(
         FUNCTION,
         of_first(security(privileged=True, allowPrivilegeEscalation=True)),
-        "privileged containers: function; none are allowed; remove securityContext.privileged",
+        "privileged containers: function; "
+        "privileged containers are not allowed; remove securityContext.privileged",
         id="privileged",
     ),
     pytest.param(
@@ -121,25 +124,26 @@ REFUSED = [
     pytest.param(
         FUNCTION,
         of_first(security(allowPrivilegeEscalation=True)),
-        "may gain privileges: function; set securityContext.allowPrivilegeEscalation to false",
+        "allow privilege escalation: function; set securityContext.allowPrivilegeEscalation to false",
         id="escalation",
     ),
     pytest.param(
         BUILD,
         of_first(lambda container: container["securityContext"].pop("allowPrivilegeEscalation")),
-        "may gain privileges: kaniko;",
+        "allow privilege escalation: kaniko;",
         id="escalation-left-open",
     ),
     pytest.param(
         FUNCTION,
         of_first(security(capabilities={"add": ["CHOWN"]})),
-        "added capabilities: function=CHOWN; no capability; remove the others",
+        "added capabilities: function=CHOWN; no capabilities may be added; remove the disallowed ones",
         id="capability",
     ),
     pytest.param(
         BUILD,
         of_first(security(capabilities={"add": ["CHOWN", "SYS_ADMIN", "NET_RAW"]})),
-        "capabilities: kaniko=SYS_ADMIN+NET_RAW; the container kaniko may add CHOWN, DAC_OVERRIDE, FOWNER,",
+        "capabilities: kaniko=SYS_ADMIN+NET_RAW; "
+        "only the container kaniko may add capabilities, and only CHOWN",
         id="capability-beyond-kanikos",
     ),
     pytest.param(
@@ -164,13 +168,13 @@ REFUSED = [
         BUILD,
         of_second(security(runAsUser=0, runAsNonRoot=False)),
         "may run as root: cloudevents-sidecar; set runAsNonRoot: true and a runAsUser other than 0 in all"
-        " containers but kaniko",
+        " containers except kaniko",
         id="root-beside-the-executor",
     ),
     pytest.param(
         FUNCTION,
         lambda spec: spec.pop("automountServiceAccountToken"),
-        "pod: automountServiceAccountToken: true; no token may be mounted by default; set it to false",
+        "pod: automountServiceAccountToken: true; tokens may not be mounted automatically; set it to false",
         id="token",
     ),
     pytest.param(
@@ -182,13 +186,14 @@ REFUSED = [
     pytest.param(
         FUNCTION,
         add_volume(projected=TOKEN),
-        "volumes with a service account's token: extra; a function has no access to the API",
+        "volumes with a service account token: extra; functions may not access the Kubernetes API",
         id="projected-token",
     ),
     pytest.param(
         BUILD,
         lambda spec: spec.update(serviceAccountName="knative-lambda-builder"),
-        "build pod: service account: knative-lambda-builder; a build runs as kaniko-builder",
+        "build pod: service account: knative-lambda-builder; "
+        "builds must set serviceAccountName to kaniko-builder",
         id="services-account",
     ),
 ]
@@ -228,11 +233,11 @@ def test_sidecar_of_a_mesh_is_taken_where_the_stack_names_it(
 ) -> None:
     for make in (function_objects, build_objects):
         assert refusal(server, with_linkerd(make(meshed)[1])) == ""
-        assert "foreign registries: linkerd-network-validator" in refusal(
+        assert "disallowed registries: linkerd-network-validator" in refusal(
             server, with_linkerd(make(guarded)[1])
         )
     stolen = changed(function_objects(meshed)[1], add_volume(projected=TOKEN))
-    assert "volumes with a service account's token: extra" in refusal(server, stolen)
+    assert "volumes with a service account token: extra" in refusal(server, stolen)
 
 
 def test_other_pods_and_other_namespaces_are_none_of_the_policies_business(
@@ -260,7 +265,7 @@ def test_a_pod_from_before_a_rule_can_still_be_let_go_but_not_given_another_fore
     server.patch(f"{path}/{name}", {"metadata": {"labels": made["metadata"]["labels"]}})
     server.patch(f"{path}/{name}", {"metadata": {"annotations": {"touched": "yes"}}})
     another = {"spec": {"containers": [{"name": "function", "image": "evil/x:2"}]}}
-    with pytest.raises(Refused, match="foreign registries: function=evil/x:2"):
+    with pytest.raises(Refused, match="disallowed registries: function=evil/x:2"):
         server.patch(f"{path}/{name}", another)
 
 
@@ -269,7 +274,7 @@ def test_the_service_cannot_make_pods_that_escape_the_policies_by_their_labels(
 ) -> None:
     token = server.token(guarded, "knative-lambda-builder")
     service, job = function_objects(guarded)[0], build_objects(guarded)[0]
-    message = "pods labelled app.kubernetes.io/component: {}; knative-lambda-builder makes Jobs labelled"
+    message = "pods labelled app.kubernetes.io/component: {}; knative-lambda-builder may only create Jobs"
 
     assert refusal(server, service, token) == ""
     assert refusal(server, job, token) == ""

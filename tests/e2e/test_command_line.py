@@ -25,7 +25,7 @@ async def test_a_newcomer_makes_changes_and_takes_away_a_function(kn, tmp_path):
     code = tmp_path / "first" / "parser.py"
     code.write_text(code.read_text().replace("Hello", "Howdy"))
     assert (await kn("plan first --expect-no-changes", Exit.CHANGES)).out.splitlines() == [
-        "traffic  revision 2 receives all traffic from revision 1",
+        "traffic  revision 2 receives all traffic in place of revision 1",
         "code     1 file, +1 \N{MINUS SIGN}1: parser.py",
         "cost     at most $33.67 per month, unchanged",
     ]

@@ -35,7 +35,7 @@ async def test_a_function_is_public_as_its_file_says(kn, session, http, tmp_path
     assert await status(**{"Ce-Type": "t", "Connection": "X-Forwarded-For, Host"}) == 403
 
     told = (await deploy("{public: true, tokenFrom: TOKEN}", "--env TOKEN=short", Exit.FAILED)).err
-    assert "TOKEN cannot guard the public address" in told
+    assert "TOKEN is not a valid secret for the public URL" in told
     await deploy("{public: true, tokenFrom: TOKEN}", f"--env TOKEN={TOKEN} --canary 30")
     assert {await status() for _ in range(20)} == {401}
     assert await status(**{"K-Kubelet-Probe": "x"}) == 401

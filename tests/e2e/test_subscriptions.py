@@ -85,4 +85,4 @@ async def test_events_that_start_no_function_are_refused(http, session):
     status, _, reply = await post(http, session.addresses.service, {**event, "data": {}})
 
     assert (status, reply["error_type"]) == (400, "validation_error")
-    assert "starts no function" in reply["error"]
+    assert "no function subscribes to" in reply["error"]

@@ -113,8 +113,8 @@ async def test_a_functions_life_is_one_trace_through_every_part(session, client,
     answer = await called(client, http, session, parser.id, f"00-{trace}-{caller}-01")
     await arrived(collector, caller, {"receive_cloudevent"})
 
-    rollout = [("wait in queue", []), ("carry out", leaves("read stack", "update stack"))]
-    building = [("wait in queue", []), ("carry out", leaves(*BUILDING))]
+    rollout = [("wait in queue", []), ("process event", leaves("read stack", "update stack"))]
+    building = [("wait in queue", []), ("process event", leaves(*BUILDING))]
     # What the service tells of the build's end comes back to it from the broker.
     life = [*building, ("build", leaves(*STEPS)), (complete, [*rollout, (told, [])])]
     assert await grown(collector, sender, [(start, life)]) == [(start, life)]

@@ -99,7 +99,7 @@ async def test_nobody_takes_the_others_work_for_their_own_or_loses_it_unawares(g
         hers.send_signal(signal.SIGCONT)
     assert status == Exit.DONE, said
     status, said = await ended(hers)
-    assert (status, "a change by Ben took the place of yours" in said) == (Exit.FAILED, True), said
+    assert (status, "superseded by a change by Ben" in said) == (Exit.FAILED, True), said
     await page.goto(f"{console}/functions/{NAME}")
     assert "You deployed revision" in await page.locator(".lead").inner_text()
 
@@ -110,7 +110,7 @@ async def test_nobody_takes_the_others_work_for_their_own_or_loses_it_unawares(g
     )
     await page.reload()
     assert re.search(
-        "OF_BEN.*OF_VERA", await page.get_by_role("region", name="How it runs").inner_text(), re.S
+        "OF_BEN.*OF_VERA", await page.get_by_role("region", name="Configuration").inner_text(), re.S
     )
 
     # Vera's deletion waits, and Ben has its page open when he deploys.
@@ -119,22 +119,22 @@ async def test_nobody_takes_the_others_work_for_their_own_or_loses_it_unawares(g
     await page.goto(f"{console}/plans/{plan}")
     assert (status, await page.locator("h1").inner_text()) == (Exit.WAITS, f"Vera wants to delete {NAME}")
     status, said = await ben.deploys("--env", "OF_BEN=3")
-    assert (status, f"a change of Vera that waited for approval ({plan}) is void" in said) == (
+    assert (status, f"a change by Vera that was pending approval ({plan})" in said) == (
         Exit.DONE,
         True,
     ), said
     await page.get_by_role("button", name="Approve").click()
-    await page.get_by_text("is void: a later one took its place").wait_for()
+    await page.get_by_text("was superseded by a later one").wait_for()
     status, said = await vera.types("reject", plan)
-    assert (status, "is void" in said) == (Exit.UNKNOWN, True), said
+    assert (status, "was superseded" in said) == (Exit.UNKNOWN, True), said
 
     # A run asks. Vera answers while Ben looks at the question, and he answers too late.
     await vera.types("invoke", NAME, "--async", '{"order": "18"}')
     await page.goto(console)
-    await page.get_by_role("link", name="A run waits for an answer").click()
-    await page.get_by_role("button", name="Answer yes").wait_for()
+    await page.get_by_role("link", name="A run is waiting for a callback").click()
+    await page.get_by_role("button", name="Respond yes").wait_for()
     await page.route(page.url, lambda asked: asked.abort())  # his page learns nothing new
     run = page.url.rpartition("/")[2]
     assert (await vera.types("runs", "callback", run, "false"))[0] == Exit.DONE
-    await page.get_by_role("button", name="Answer yes").click()
-    assert "Vera said no" in await page.get_by_role("alert").inner_text()
+    await page.get_by_role("button", name="Respond yes").click()
+    assert "Vera responded no" in await page.get_by_role("alert").inner_text()

@@ -182,6 +182,6 @@ def reason(environment: Environment, data: str, connection: str) -> str:
     service, port = servers.NAMES[connection]
     address = environment.server.call(f"/api/v1/namespaces/{data}/services/{service}")["spec"]["clusterIP"]
     return (
-        f"it waits for a connection to {address}:{port}, which does not answer; "
-        "functions reach port 443 and their `connections`"
+        f"it is still trying to connect to {address}:{port}; "
+        "functions can only reach port 443 and their `connections`"
     )

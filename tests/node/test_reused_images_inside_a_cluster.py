@@ -18,7 +18,7 @@ from tests.node.environment import Environment
 
 pytestmark = pytest.mark.timeout(450)
 
-TOLD = "Nothing is built: the image is "
+TOLD = "with the new code; no build is needed"
 
 
 @pytest.mark.skipif(not REAL_EXECUTOR, reason="layers are compared with Kaniko's: name one in KANIKO_IMAGE")
@@ -61,8 +61,8 @@ def test_changed_go_is_compiled_by_a_job_without_a_build(pushing: Environment) -
     changed = deployed(environment, name, 2, language="go")
     built = deployed(environment, name, 2, language="go", force=True)
 
-    assert "Only the code is built: the image is " in environment.log(changed["build_id"])
-    assert "Only the code" not in environment.log(built["build_id"])
+    assert "with the new code; only the code is compiled" in environment.log(changed["build_id"])
+    assert "Reusing image" not in environment.log(built["build_id"])
     program = "app/knative_lambda"
     assert contents(environment, changed)[0][program] == contents(environment, built)[0][program]
     assert contents(environment, changed)[0][program] != contents(environment, first)[0][program]

@@ -1,4 +1,4 @@
-"""Rules 1 and 2 of docs/events.md for batches that are sent again, over replicas on one state."""
+"""Resent batches are deduplicated and ordered, also across replicas that share one state."""
 
 import asyncio
 

@@ -167,7 +167,7 @@ def told(after=GROWN, before=GROWN, planned=NOTHING, code=None):
 
 
 POLICY = RolloutPolicy(steps=(10, 50), pause_seconds=600, failures=FailureLimit(percent=5))
-ALL, TENTH = (f"traffic: revision 4 receives {one} traffic from revision" for one in ("all", "10% of"))
+ALL, TENTH = (f"traffic: revision 4 receives {one} traffic in place of revision" for one in ("all", "10% of"))
 IN_STEPS = (
     "then 50%, then 100%, 10 minutes per step; it is rolled back automatically if too many invocations fail"
 )

@@ -63,10 +63,6 @@ def _code(value: object) -> str:
     return f"`{value}`"
 
 
-def _stack_default(key: str, value: object) -> str:
-    return f"the stack key `{key}`, which defaults to {value}"
-
-
 _NONE: Final = "none"
 _REQUIRED: Final = "none; the field is required"
 _DETECTED: Final = "detected from the code"
@@ -156,12 +152,13 @@ FIELDS: Final = {
         "`null`", "schedules: [{name: daily, schedule: '@daily', payload: {report: sales}}]"
     ),
     "rollout": Field(
-        "the environment's `functionRollout*` stack keys",
+        "the environment's `functionRollout*` stack keys. Setting `steps`, `percent`, `pauseSeconds` or "
+        "`readyWithinSeconds` replaces the environment's values for all four",
         "rollout: {steps: [10, 50], pauseSeconds: 60}",
         "rollouts.md",
     ),
     "rollout.steps": Field(
-        _stack_default("functionRolloutSteps", "no steps"),
+        "no steps",
         "rollout: {steps: [10, 50]}",
         "rollouts.md#canary-deployments",
     ),
@@ -173,7 +170,7 @@ FIELDS: Final = {
         _code(RolloutPolicy.ready_within_seconds), "rollout: {readyWithinSeconds: 120}"
     ),
     "rollout.failures": Field(
-        _stack_default("functionRolloutFailurePercent", "no check"),
+        "the stack key `functionRolloutFailurePercent`, which is off by default",
         _FAILURES,
         "rollouts.md#automatic-rollback",
     ),

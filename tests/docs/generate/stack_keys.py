@@ -127,8 +127,8 @@ SECTIONS = (
     Section(
         "Authentication, signatures and single sign-on",
         "service(Api|Sign|Attestation|Webhook)|identity",
-        "See [Authentication](../operations/authentication.md) for tokens, permissions and signatures, and\n"
-        "[Console](../guides/console.md) for single sign-on.",
+        "See [Authentication](../operations/authentication.md) for tokens, permissions, signatures and\n"
+        "single sign-on.",
     ),
     Section(
         "RabbitMQ",

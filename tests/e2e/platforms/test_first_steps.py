@@ -13,13 +13,13 @@ import time
 import pytest
 
 from console.starter_code import TEMPLATES
-from tests.docs.pages import ROOT, blocks, section
+from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.world import at_home, entered
 from tests.runtimes.toolchains import GO_SETTINGS
 
 pytestmark = pytest.mark.long
 
-TUTORIAL, RECIPES = ((ROOT / "docs" / name).read_text() for name in ("tutorial.md", "recipes.md"))
+TUTORIAL, RECIPES = read_page("get-started/tutorial.md"), read_page("guides/recipes.md")
 MAKE_RUN = """
 import sys
 from local import __main__, commands
@@ -142,12 +142,15 @@ def test_the_hints_of_the_start_work_when_they_are_copied(home, terminal):
 
 
 def test_the_recipes_with_code_answer(terminal):
-    for name, title, file in (("hook", "A webhook", "app"), ("aws", "Code of AWS Lambda", "lambda_function")):
+    for name, title, file in (
+        ("hook", "Receive a webhook", "app"),
+        ("aws", "Migrate an AWS Lambda function", "lambda_function"),
+    ):
         (terminal.folder / name).mkdir()
         (code,) = blocks(section(RECIPES, f"## {title}"), "python")
         (terminal.folder / name / f"{file}.py").write_text(code)
     (terminal.folder / "hook" / "requirements.txt").write_text("flask\n")
-    store, deploy = commands(*blocks(section(RECIPES, "## A secret"), "sh"))
+    store, deploy = commands(*blocks(section(RECIPES, "## Use a secret"), "sh"))
     terminal.types("source .venv/bin/activate")
 
     assert hint(terminal.types(f"echo key | {store}")) == deploy
@@ -164,9 +167,9 @@ def test_the_recipes_with_code_answer(terminal):
 ANSWERS = {
     "call": "Hello, Ada!",
     "event": "order 17",
-    "request": "Hello, Ada!",
-    "clock": "ran",
-    "steps": "20",
+    "http": "Hello, Ada!",
+    "cron": "ran",
+    "workflow": "20",
 }
 
 

@@ -70,8 +70,8 @@ def test_the_demo_prints_a_table_and_right_answers_and_leaves_no_process(tmp_pat
         status = demo.wait(timeout=100)
 
     assert status == 0, output
-    assert "how long each phase took" in output
-    assert "every result is correct" in output
+    assert "duration of each phase" in output
+    assert "all results are correct" in output
     left_out = "".join(line for line in output.splitlines() if "left out:" in line)
     assert [
         name for name in WITH_DEPENDENCIES if f"{name} answered" not in output and name not in left_out
