@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.alerts import runbook
-from tests.docs.test_operations_page import phrases
+from tests.docs.test_log_messages import phrases
 
 COMMANDS = runbook.commands()
 
