@@ -143,7 +143,7 @@ def test_a_preview_refuses_what_would_lose_events_and_says_what_who_and_why(exis
         "pkg/apis/eventing/v1alpha1/broker_validation.go), and a replacement would have new queues and lose "
         "all queued events; revert the change"
     )
-    with pytest.raises(UpdateFailed, match=rf"{told}.* docs/install\.md"):
+    with pytest.raises(UpdateFailed, match=rf"{told}.* docs/operations/maintenance\.md"):
         existing.run("preview", platform(deadLetterUri="https://dead.test/letters"))
 
 
