@@ -25,8 +25,9 @@ from cloudevents.core.exceptions import (
 from cloudevents.core.v1.event import CloudEvent
 
 from automation.errors import InvalidEvent
+from automation.events.encoding import to_binary_headers
 from automation.events.field_readers import header_attributes, header_text, refusal
-from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, as_headers, media_type
+from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, media_type
 from automation.events.model import Event, EventMeta, Reply
 from automation.events.parser import foreign, is_foreign, parse
 from components.manifests.function import START_EVENT
@@ -169,7 +170,6 @@ def encode_reply(
     """
     named = (meta.source, meta.id, reply.kind, *filter(None, [reply.fields.get("plan_id")]))
     attributes = {
-        "specversion": "1.0",
         "id": str(uuid.uuid5(uuid.NAMESPACE_URL, "\n".join(map(str, named)))),
         "type": f"{meta.type}.{reply.kind}",
         "source": source,
@@ -180,7 +180,7 @@ def encode_reply(
         "traceparent": meta.traceparent,
         "tracestate": meta.tracestate,
     }
-    headers = as_headers({name: value for name, value in attributes.items() if value})
+    headers = to_binary_headers({name: value for name, value in attributes.items() if value})
     body = answer_body(meta, reply, trace_id, now)
     return HTTPMessage({**headers, "content-type": _DEFAULT_TYPE}, json.dumps(body).encode())
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.http_binding import as_headers
+from automation.events.encoding import to_binary_headers
 from automation.events.model import (
     Execution,
     FunctionAnswer,
@@ -165,7 +165,6 @@ def event(
     """Return a response event on the function's behalf: success, timeout or error, by its status."""
     kind = "success" if status < 300 else "timeout" if status == 504 else "error"
     attributes = {
-        "specversion": "1.0",
         "id": identity(str(call.function), call.meta.source, call.meta.id, f"{kind} {now.isoformat()}"),
         "type": f"{NEWER}response.{kind}",
         "source": f"io.knative.lambda/{name}",
@@ -177,7 +176,7 @@ def event(
     ids = {"functionName": name, "invocationId": call.invocation_id, "correlationId": call.correlation_id}
     return FunctionAnswer(
         status=status,
-        headers={"content-type": "application/json", **as_headers(attributes)},
+        headers={"content-type": "application/json", **to_binary_headers(attributes)},
         body=json.dumps({**ids, **data}).encode(),
     )
 

@@ -4,10 +4,7 @@ Who reads an event decides what it may be: the service takes JSON only, a broker
 dead letters even what is invalid.
 """
 
-import re
-from collections.abc import Mapping
 from typing import Final
-from urllib.parse import quote
 
 STRUCTURED: Final = "application/cloudevents+json"
 BATCH: Final = "application/cloudevents-batch+json"
@@ -18,17 +15,9 @@ PREFIX: Final = "ce-"
 TRACE: Final = ("traceparent", "tracestate")
 """Attributes that are also sent as headers of their own: W3C's Trace Context."""
 
+
 UNQUOTED: Final = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
-"""Characters that attributes have in headers as they are."""
-_PLAIN: Final = re.compile(f"[{re.escape(UNQUOTED)}]*")
-
-
-def as_headers(attributes: Mapping[str, str]) -> dict[str, str]:
-    """Return attributes as the headers of binary mode."""
-    return {
-        PREFIX + name: value if _PLAIN.fullmatch(value) else quote(value, UNQUOTED)
-        for name, value in attributes.items()
-    }
+"""Characters that are not percent-encoded in the header of an attribute."""
 
 
 def media_type(content_type: str) -> str:

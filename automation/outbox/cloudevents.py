@@ -6,8 +6,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation import schemas
+from automation.events.encoding import to_structured_body
 from automation.events.http_binding import STRUCTURED
-from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encode, identity, text_of
+from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encode, identity
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from monitor.failures import Reason
@@ -245,8 +246,7 @@ class Message:
 
 def structured(event: Mapping[str, Any]) -> Message:
     """Return the request that sends an event; what is None is left out."""
-    said = {name: value for name, value in event.items() if value is not None}
-    return Message(body=encode({"specversion": "1.0", **said}), content_type=STRUCTURED)
+    return Message(body=to_structured_body(event), content_type=STRUCTURED)
 
 
 def source(function: FunctionId) -> str:
@@ -258,7 +258,7 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
     """Return the request that sends an event; equal for each retry."""
     if outbox_event.kind is Kind.CALLBACKS:
         return callback(outbox_event.data)
-    return Message(body=text_of(cloud_event(outbox_event, function)), content_type=STRUCTURED)
+    return structured(cloud_event(outbox_event, function))
 
 
 def trial(system: System = REAL) -> Message:
