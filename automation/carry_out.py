@@ -15,7 +15,8 @@ from typing import Final
 from automation import planning, public_probe
 from automation.builds import history, preparation
 from automation.builds.preparation import Prepared
-from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, ReplicaOutdated
+from automation.compat import replicas
+from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events.model import (
     BuildComplete,
     BuildFailed,
@@ -64,7 +65,6 @@ from automation.ports import ResourceGone, Source
 from automation.source.image_layers import NotReplaceable, Pushed
 from components import naming
 from components.manifests.function import WEB
-from components.manifests.service import BROKER_PORT_NAME, DURABLE_PORT_NAME
 
 _SPANS: Final[Mapping[type[Command], str]] = {
     StoreContext: "store context",
@@ -72,11 +72,6 @@ _SPANS: Final[Mapping[type[Command], str]] = {
     RemoveContexts: "remove contexts",
     RemoveStack: "remove stack",
 }
-_NEWER: Final = {
-    **dict.fromkeys(("on", "answers", "durable", "jobs"), DURABLE_PORT_NAME),
-    **dict.fromkeys(("connections", "http", "public", "calls", "try"), BROKER_PORT_NAME),
-}
-"""Fields of a specification that earlier replicas lose, each with a port that came in the same release."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -106,16 +101,16 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Par
         if code := state_machine.code_request(before, request, now):
             context = _prepared(code, before, parts, now)
             held.callback(context.close)
-            if context.build.handler.startswith(WEB):  # an earlier replica would probe its /health
-                _refuse_beside_earlier("a web application", BROKER_PORT_NAME, meta, parts)
+            if context.build.handler.startswith(WEB) and not meta.dry_run:
+                replicas.require_web_application_support(parts.services)
             request = replace(request, build=context.build)
 
         # Decide what the function becomes.
         decision, approved = state_machine.decide(before, request, now), ""
         if is_new and isinstance(event, BuildRequest):
-            public.require_guards(decision[0], parts.settings)
+            public.require_guards(decision.state, parts.settings)
         if is_new:
-            public.require_room(before, decision[0], parts.settings, parts.directory.summaries)
+            public.require_room(before, decision.state, parts.settings, parts.directory.summaries)
 
         # Plan, for those who want to see it first, or have to agree.
         if meta.dry_run or (is_new and (meta.plan_id or parts.gates.rules_for(before.function))):
@@ -130,12 +125,12 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Par
             decision, pushed = _placed(request, before, decision, context, parts, held)
 
         # Carry out, record and tell: the first failure ends that, and the record stays as it was.
-        state = approvals.after(before, approvals.with_approval(decision[0], approved), now)
+        state = approvals.after(before, approvals.with_approval(decision.state, approved), now)
         state = _with_events(before, state, event, now, parts)
         if pushed:
             end, result = ended(state, request, later := parts.clock(), pushed)
             state = _with_events(state, approvals.with_approval(end, ""), result, later, parts)
-        reply = _carried_out(decision[1], _Change(record, state, event, now, context), parts)
+        reply = _carried_out(decision.commands, _Change(record, state, event, now, context), parts)
 
         # Answer.
         assert reply is not None, "every event is answered"
@@ -209,8 +204,8 @@ def _completed(state: FunctionState, request: Requested, parts: Parts) -> tuple[
     meta = event.meta
     if isinstance(event, BuildFailed):
         event = _with_pod_events(event, parts)
-    if isinstance(event, FunctionDeploy):
-        _require_readers(event, parts)
+    if isinstance(event, FunctionDeploy) and not meta.dry_run:
+        replicas.require_spec_support(event, parts.services)
     if isinstance(event, FunctionRollback):
         event = _with_image(event, state, parts)
     if parts.gates.rules_for(state.function):
@@ -253,21 +248,6 @@ def _with_pod_events(event: BuildFailed, parts: Parts) -> BuildFailed:
         about = {"kl_event_id": event.meta.id, "kl_function": str(event.function)}
         _LOG.info("failed to add pod events to a build result", extra={**about, "kl_error": error.message})
         return event
-
-
-def _require_readers(event: FunctionDeploy, parts: Parts) -> None:
-    """Raise ReplicaOutdated if a replica runs, as in an upgrade, that cannot read the record."""
-    for name, port in _NEWER.items():
-        if {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}[name]:
-            _refuse_beside_earlier(f"spec.{name}", port, event.meta, parts)
-
-
-def _refuse_beside_earlier(what: str, port: str, meta: EventMeta, parts: Parts) -> None:
-    if not meta.dry_run and (pod := parts.services.earlier_replica(port)):
-        raise ReplicaOutdated(
-            f"{what}: control plane pod {pod} runs an earlier release that does not support this setting; "
-            "retry after the upgrade has finished"
-        )
 
 
 def _with_image(event: FunctionRollback, state: FunctionState, parts: Parts) -> FunctionRollback | BuildStart:
@@ -344,7 +324,7 @@ def _prepared(code: CodeRequest, state: FunctionState, parts: Parts, now: dateti
 
 def _begins(before: FunctionState, decision: Decision) -> bool:
     """Whether a decision begins a build."""
-    build, known = decision[0].build, before.build
+    build, known = decision.state.build, before.build
     return build is not None and build.is_live and (known is None or known.job_name != build.job_name)
 
 
@@ -365,7 +345,7 @@ def _placed(
         try:
             with parts.tracer.span("push image"):
                 pushed = _push(state, context, parts)
-            return (reused_images.by_service(state), commands), pushed
+            return Decision(reused_images.by_service(state), commands), pushed
         except (NotReplaceable, PlatformError) as error:
             extra = {"kl_function": str(state.function), "kl_error": str(error)}
             _LOG.warning("cannot reuse an image; falling back to a full build", extra=extra)
@@ -379,7 +359,7 @@ def _placed(
     if queue := held.enter_context(slot):
         request = replace(request, build_queue=queue, waits=True)
         return state_machine.decide(before, request, parts.clock()), None
-    return (state, commands), None
+    return Decision(state, commands), None
 
 
 def _push(state: FunctionState, context: Prepared, parts: Parts) -> Pushed:

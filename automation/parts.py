@@ -20,6 +20,7 @@ from automation.calls.jobs import RunCluster
 from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import CallHistory
 from automation.calls.subscribers import SubscriptionSource
+from automation.compat.replicas import ReplicaLister
 from automation.durable.journal import OpenRuns
 from automation.events.model import FunctionId
 from automation.function_stacks import records
@@ -64,8 +65,8 @@ class Closed(Protocol):
         """Close them."""
 
 
-class ServingReader(ServiceObserver, AddressReader, Protocol):
-    """Reads functions' Knative Services and public addresses."""
+class ServingReader(ServiceObserver, AddressReader, ReplicaLister, Protocol):
+    """Reads functions' Knative Services and public addresses, and the control plane's own pods."""
 
 
 @dataclass(kw_only=True)

@@ -353,7 +353,7 @@ def _parked(found: Planned, now: datetime.datetime) -> Decision:
     parked = approvals.park(meta, found.plan, found.plan_id, found.rules, now, seconds, found.summary)
     known = found.waiting
     if superseded := approvals.superseded_reply(known, meta):
-        return before, (SendReply(reply=superseded),)
+        return Decision(before, (SendReply(reply=superseded),))
     if known and known.plan_id == parked.plan_id:
         parked = approvals.joined(known, parked)
     elif known and (known.source, known.id) == (parked.source, parked.id):
@@ -361,9 +361,9 @@ def _parked(found: Planned, now: datetime.datetime) -> Decision:
     answer = SendReply(reply=approvals.answer(found.answer(), parked))
     if parked is known:
         found.parts.plans.note(before.function, known)
-        return before, (answer,)
+        return Decision(before, (answer,))
     message = f"{parked.type} {parked.id}: pending approval"
-    return replace(before, parked=parked), (ApplyStack(message=message, records=True), answer)
+    return Decision(replace(before, parked=parked), (ApplyStack(message=message, records=True), answer))
 
 
 def _preview(before: FunctionState, after: FunctionState, parts: Parts) -> tuple[Step, ...]:

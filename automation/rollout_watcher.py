@@ -149,9 +149,6 @@ class ServiceObserver(Protocol):
     def trigger(self, name: str) -> Json | None:
         """Return a Trigger; None if there is none."""
 
-    def earlier_replica(self, port: str) -> str:
-        """Return the name of a replica from before the release that brought a port; empty: there is none."""
-
     def close(self) -> None:
         """Close all connections."""
 

@@ -1,4 +1,5 @@
 """HTTP API of Knative Lambda: receives CloudEvents, has `automation` process them, and sends replies."""
 
-VERSION = "0.2.0"
-"""Version of the release. Everything else that names a version takes it from here."""
+from components.version import VERSION
+
+__all__ = ["VERSION"]

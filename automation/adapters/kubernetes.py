@@ -12,6 +12,7 @@ from urllib3.exceptions import HTTPError
 from urllib3.exceptions import TimeoutError as ReadTimeout
 
 from automation.calls.subscribers import Said
+from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
 from automation.events.model import IDENTIFIED, FunctionId
 from automation.functions.pods import condition, event_lines, refusals_of, refused, waits
@@ -23,6 +24,7 @@ from components.manifests import job_run, kaniko, public_address, scan, trial
 from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER, ON, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
+from components.manifests.service import VERSION_LABEL
 from kubernetes_client.kubeconfig import ConfigError, Source, connect
 from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Gone, NotFound, Unreachable
 from kubernetes_client.selectors import selector_text
@@ -144,14 +146,20 @@ class KubernetesRollouts(InCluster):
     def list_objects(self, api_version: str, kind: str) -> list[dict[str, Any]]:
         return self._all(self._path(f"/apis/{api_version}", f"{kind.lower()}s"), "", limit=_PAGE)
 
-    def earlier_replica(self, port: str) -> str:
-        labels = selector_text(platform_labels("service"))
-        for pod in self._all(self._pods, labels):
-            ports = [each for one in pod["spec"]["containers"] for each in one.get("ports", ())]
-            has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
-            if not has_ended and all(each.get("name") != port for each in ports):
-                return str(pod["metadata"]["name"])
-        return ""
+    def list_replicas(self) -> list[Replica]:
+        return [
+            Replica(
+                pod=pod["metadata"]["name"],
+                version=pod["metadata"]["labels"].get(VERSION_LABEL, ""),
+                port_names=frozenset(
+                    port.get("name", "")
+                    for container in pod["spec"]["containers"]
+                    for port in container.get("ports", ())
+                ),
+            )
+            for pod in self._all(self._pods, selector_text(platform_labels("service")))
+            if pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
+        ]
 
 
 @contextlib.contextmanager

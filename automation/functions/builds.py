@@ -115,7 +115,7 @@ def begin(transition: Transition) -> Decision:
     assert isinstance(turn, BuildAdmitted)
     build = state.build
     if build is None or not build.is_queued or build.job_name != turn.job_name:
-        return state, ()
+        return Decision(state, ())
     begun = replace(
         build,
         status=BuildStatus.RUNNING,
@@ -123,7 +123,7 @@ def begin(transition: Transition) -> Decision:
         lost_at=_lost_at(transition.now, turn.deadline_seconds),
     )
     apply = ApplyStack(message=f"{turn.job_name}: started from the queue")
-    return replace(state, build=begun), (apply,)
+    return Decision(replace(state, build=begun), (apply,))
 
 
 def cancel(transition: Transition) -> Decision:
@@ -482,13 +482,13 @@ def see_scan(transition: Transition) -> Decision:
     state, seen = transition.state, transition.stimulus
     assert isinstance(seen, ImageScanned)
     if state.running_image != seen.image:
-        return state, ()
+        return Decision(state, ())
     known = state.exposed or Exposure(image=seen.image, found_at=transition.now, findings=())
     if seen.findings == known.findings:
-        return state, ()
+        return Decision(state, ())
     exposure = replace(known, findings=seen.findings) if seen.findings else None
     message = f"the deployed image has {len(seen.findings)} known vulnerabilities"
-    return replace(state, exposure=exposure), (ApplyStack(message=message),)
+    return Decision(replace(state, exposure=exposure), (ApplyStack(message=message),))
 
 
 # The desired configuration, and how a running function gets it without a build.

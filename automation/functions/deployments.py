@@ -133,9 +133,9 @@ def delete(transition: Transition) -> Decision:
     )
     recorded, commands = transition.commit(gone, replies.deleted(state.function, present=not state.is_gone))
     if state.is_gone:
-        return recorded, commands
+        return Decision(recorded, commands)
     # After the update: a failed clean-up must not keep the function running.
-    return recorded, (*commands[:-1], RemoveContexts(), commands[-1])
+    return Decision(recorded, (*commands[:-1], RemoveContexts(), commands[-1]))
 
 
 def is_forgotten(state: FunctionState, now: datetime.datetime) -> bool:
@@ -149,7 +149,7 @@ def forget(transition: Transition) -> Decision:
     """Remove the stack of a function that is forgotten."""
     if not is_forgotten(transition.state, transition.now):
         raise InvalidTransition(transition.state, transition.stimulus)
-    return FunctionState(function=transition.state.function), (RemoveStack(),)
+    return Decision(FunctionState(function=transition.state.function), (RemoveStack(),))
 
 
 # Rollbacks: an earlier revision is rolled out again.
@@ -204,7 +204,7 @@ def bring_back(transition: Transition) -> Decision:
 
 def reconcile(transition: Transition) -> Decision:
     """Apply the recorded state again."""
-    return transition.state, (ApplyStack(message="reconciled the objects with the recorded state"),)
+    return Decision(transition.state, (ApplyStack(message="reconciled the objects with the recorded state"),))
 
 
 def see_drift(transition: Transition) -> Decision:
@@ -213,10 +213,10 @@ def see_drift(transition: Transition) -> Decision:
     assert isinstance(seen, DriftSeen)
     known = state.drift or Drift(found_at=transition.now, resources=())
     if state.deployment is None or seen.resources == known.resources:
-        return state, ()
+        return Decision(state, ())
     drift = replace(known, resources=seen.resources) if seen.resources else None
     message = f"drift detected: {drift.names}" if drift else "drift resolved"
-    return replace(state, drift=drift), (ApplyStack(message=message),)
+    return Decision(replace(state, drift=drift), (ApplyStack(message=message),))
 
 
 def heal_drift(transition: Transition) -> Decision:
@@ -225,11 +225,11 @@ def heal_drift(transition: Transition) -> Decision:
     assert isinstance(stimulus, DriftHeal)
     drift = state.drift or Drift(found_at=transition.now, resources=stimulus.resources)
     if state.deployment is None or not (drift.resources or stimulus.renew):
-        return state, ()
+        return Decision(state, ())
     message = f"drift repaired: {drift.names}" if drift.resources else "applied the current settings"
     apply = ApplyStack(message=message, restore=True)
     if not drift.resources:
-        return state, (apply,)
+        return Decision(state, (apply,))
     if any(one.kind == "Service" and one.change == GONE for one in (*drift.resources, *stimulus.resources)):
         state = rollouts.remade(transition)
-    return replace(state, drift=None, healed_at=transition.now), (apply,)
+    return Decision(replace(state, drift=None, healed_at=transition.now), (apply,))

@@ -5,7 +5,7 @@ A reply has the contract's status, a sentence for people and fields for programs
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from automation.events.configuration import HANDLER_EVENT, MIXED, Configuration
 from automation.events.model import EventMeta, FunctionId, Notice, Reply
@@ -22,8 +22,13 @@ from automation.functions.state import (
 )
 from automation.source.languages import DOCKERFILE
 
-Decision = tuple[FunctionState, tuple[Command, ...]]
-"""The next state, and the commands that lead to it."""
+
+class Decision(NamedTuple):
+    """The next state, and the commands that lead to it."""
+
+    state: FunctionState
+    commands: tuple[Command, ...]
+
 
 PLAN: Final = "plan"
 """The kind of reply to a dry run."""
@@ -77,7 +82,7 @@ def reply_command(meta: EventMeta, reply: Reply) -> SendReply:
 
 def _undecided(state: FunctionState, meta: EventMeta, message: str) -> Decision:
     """Skip an event without a record of it."""
-    return state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),)
+    return Decision(state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),))
 
 
 def _of_deployment(state: FunctionState, status: str, said: str, **more: object) -> Reply:
@@ -118,7 +123,7 @@ def superseded_result(state: FunctionState, meta: EventMeta) -> Decision:
 
 def already_rolled_out(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip the result of a build that was rolled out before."""
-    return state, (reply_command(meta, _of_deployment(state, "skipped", "was already rolled out")),)
+    return Decision(state, (reply_command(meta, _of_deployment(state, "skipped", "was already rolled out")),))
 
 
 def superseded_request(meta: EventMeta, by: EventMeta) -> Reply:

@@ -213,11 +213,11 @@ def end_trial(transition: Transition) -> Decision:
     before, ended = transition.state, transition.stimulus
     assert isinstance(ended, TrialEnded)
     if before.trial is None or before.trial.id != ended.id or not before.trial.is_running:
-        return before, ()
+        return Decision(before, ())
     trial = replace(before.trial, verdict=ended.verdict)
     state = _tried(transition, before, trial) if trial.passes else replace(before, trial=trial)
     apply = ApplyStack(message=f"replay test {trial.id}: {ended.verdict.text}")
-    return with_author(before, state, None), (apply,)
+    return Decision(with_author(before, state, None), (apply,))
 
 
 def _promote_tried(transition: Transition, event: FunctionPromote) -> Decision:
@@ -307,8 +307,8 @@ def after_interruption(state: FunctionState, now: datetime.datetime) -> Function
 def lose_service(transition: Transition) -> Decision:
     """Forget the revisions of a Service that is gone. It comes back by healing, or with the next change."""
     if transition.state.deployment is None:
-        return transition.state, ()
-    return remade(transition), (ApplyStack(message="its Knative Service is missing", records=True),)
+        return Decision(transition.state, ())
+    return Decision(remade(transition), (ApplyStack(message="its Knative Service is missing", records=True),))
 
 
 def observe(transition: Transition) -> Decision:
@@ -317,12 +317,12 @@ def observe(transition: Transition) -> Decision:
     assert isinstance(seen, RolloutObserved)
     deployment, rollout = state.deployment, state.rollout
     if deployment is None or state.applied is None or seen.number != state.applied.number:
-        return state, ()
+        return Decision(state, ())
     if rollout is not None and seen.at and seen.at < rollout.began_at:
-        return state, ()  # of the Service that was there before it was lost, and made again
+        return Decision(state, ())  # of the Service that was there before it was lost, and made again
     if seen.blocked and (unblocked := _unblock_route(state, seen.blocked, transition.now)) != state:
         message = f"{seen.blocked.failed_revision} failed and was removed from the Route"
-        return unblocked, (ApplyStack(message=message),)
+        return Decision(unblocked, (ApplyStack(message=message),))
     if rollout is not None and rollout.awaits_stable:
         return _applied(state, _joined(state, rollout, seen, transition.now))
     if seen.ready and not (deployment.revision and deployment.ready_at):
@@ -338,7 +338,7 @@ def observe(transition: Transition) -> Decision:
     if rollout is not None:
         at = min(seen.at or transition.now, transition.now)
         if rollout.step_at and at < rollout.step_at:
-            return state, ()  # a later status was recorded before
+            return Decision(state, ())  # a later status was recorded before
         reason = failure_of(rollout, seen, at)
         after = (
             _given_up(transition, after, rollout, reason, seen)
@@ -375,7 +375,7 @@ def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.da
 
 def _applied(before: FunctionState, after: FunctionState) -> Decision:
     """Return the decision to apply what an observation has changed."""
-    return after, (ApplyStack(message=_progress_message(before, after)),) if after != before else ()
+    return Decision(after, (ApplyStack(message=_progress_message(before, after)),) if after != before else ())
 
 
 def promote(transition: Transition) -> Decision:

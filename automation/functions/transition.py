@@ -145,11 +145,11 @@ def repeated(state: FunctionState, meta: EventMeta) -> Decision:
     message = f"event {meta.id} was already processed; nothing was changed"
     reply = Reply(status="skipped", message=message, decided=False, repeated=True)
     if (seen := state.find(meta)) is None:
-        return state, (reply_command(meta, reply),)
+        return Decision(state, (reply_command(meta, reply),))
     message = f"event {meta.id} was already processed at {seen.at.isoformat()} with status {seen.status}"
     reply = replace(reply, message=message, fields=dict(seen.fields))
     apply = ApplyStack(message=f"{meta.type} {meta.id}: duplicate")
-    return state, (apply, *_given_up(state, seen), reply_command(meta, reply))
+    return Decision(state, (apply, *_given_up(state, seen), reply_command(meta, reply)))
 
 
 def _given_up(state: FunctionState, seen: Handled) -> tuple[RemoveContexts, ...]:
@@ -282,7 +282,7 @@ class Transition:
         because = f" ({reason})" if reason else ""
         apply = ApplyStack(message=f"{meta.type} {meta.id}: {answer.status}{because}")
         answer = answer.with_notes(setting_layers.notes(self.state, event))
-        return recorded, (*first, apply, *self._leftovers(state), reply_command(meta, answer))
+        return Decision(recorded, (*first, apply, *self._leftovers(state), reply_command(meta, answer)))
 
     @property
     def reason(self) -> str:

@@ -7,6 +7,7 @@ import threading
 from collections import Counter
 
 from automation.calls.messages import FunctionResponse
+from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
 from tests.automation import worlds
 
@@ -200,8 +201,10 @@ class Services(Fake):
     def list_domain_mappings(self, functions):
         return []
 
-    def earlier_replica(self, port):
-        return "" if port in self.ports else self.earlier
+    def list_replicas(self):
+        return (
+            [Replica(pod=self.earlier, version="", port_names=frozenset(self.ports))] if self.earlier else []
+        )
 
 
 class Subscriptions:

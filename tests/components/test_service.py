@@ -5,6 +5,9 @@ from operator import attrgetter
 import pytest
 
 from automation.events.configuration import RolloutPolicy
+from components.manifests.metadata import platform_labels
+from components.manifests.service import VERSION_LABEL
+from components.version import VERSION
 from service.settings import read
 from tests.components.declaring import environment, having
 from tests.components.examples import ECR
@@ -94,12 +97,13 @@ def test_the_service_is_what_triggers_deliver_to_and_tls_adds_a_port_and_a_certi
     that(secure).has(f"""
         service-service metadata name: knative-lambda-builder
         service-service spec selector: {labels("service")}
-        service-deployment spec template metadata labels: {labels("service")}
         service-service spec ports * port: [80, 8081, 8082, 443]
         service-service spec ports * targetPort: [http, durable, broker, https]
         service-deployment spec template spec containers 0 ports * name: [http, durable, broker, https]
         service-deployment spec template spec containers 0 ports * containerPort: [8080, 8081, 8082, 8443]
     """)
+    template = secure.inputs("platform-service-deployment")["spec"]["template"]
+    assert template["metadata"]["labels"] == platform_labels("service") | {VERSION_LABEL: VERSION}
     assert (http.port, http.durable_port, http.broker_port, http.tls.port) == (8080, 8081, 8082, 8443)
     assert secret_at(secure.pod("service"), http.tls.key)["secretName"] == "knative-lambda-builder-tls"
     assert (http.tls.certificate.name, http.tls.key.name) == ("tls.crt", "tls.key")

@@ -15,6 +15,7 @@ from automation.periodic_tasks import Place
 from components.manifests import job_run
 from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
 from components.manifests.metadata import function_labels, platform_labels
+from components.manifests.service import VERSION_LABEL
 from components.settings.delivery import DeliverySettings
 from emulator.apiserver.kinds import NAMESPACE
 from emulator.apiserver.server import ApiServer
@@ -117,18 +118,20 @@ def test_services_are_found_by_their_function_and_by_a_pending_rollout(cluster):
     assert functions.service(FunctionId("acme", "nobody")) is None
 
 
-@cases(
-    ("http", "Running", {"durable", "broker"}),
-    ("http", "Failed", set()),
-    ("http durable", "Running", {"broker"}),
-    ("http durable broker", "Running", set()),
-)
-def test_replicas_that_cannot_read_newer_records_are_told_by_their_ports(names, phase, lacks, cluster):
-    ports = [{"name": name, "containerPort": port} for port, name in enumerate(names.split(), 8080)]
+def test_lists_running_replicas_with_version_and_ports(cluster):
+    ports = [{"name": "http", "containerPort": 8080}]
     spec = {"containers": [{"name": "service", "image": "registry.test/x", "ports": ports}]}
-    cluster.put("Pod", "replica", platform_labels("service"), spec=spec, status={"phase": phase})
-    functions = cluster.adapter(kubernetes.KubernetesRollouts)
-    assert {port for port in ("durable", "broker") if functions.earlier_replica(port) == "replica"} == lacks
+    labels = platform_labels("service")
+    cluster.put("Pod", "old", labels, spec=spec, status={"phase": "Running"})
+    cluster.put("Pod", "new", labels | {VERSION_LABEL: "0.3.0"}, spec=spec, status={"phase": "Running"})
+    cluster.put("Pod", "ended", labels, spec=spec, status={"phase": "Failed"})
+
+    replicas = cluster.adapter(kubernetes.KubernetesRollouts).list_replicas()
+
+    assert {(replica.pod, replica.version, *replica.port_names) for replica in replicas} == {
+        ("old", "", "http"),
+        ("new", "0.3.0", "http"),
+    }
 
 
 def test_revisions_at_rest_keep_no_pods(cluster):

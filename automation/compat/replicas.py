@@ -1,0 +1,74 @@
+"""Rejects settings that an older replica would lose or fail to read during a rolling update."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from packaging.version import InvalidVersion, Version
+
+from automation.errors import ReplicaOutdated
+from automation.events.model import FunctionDeploy
+from components.manifests.service import BROKER_PORT_NAME, DURABLE_PORT_NAME
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replica:
+    """A running pod of the control plane."""
+
+    pod: str
+    version: str
+    """The pod's version label. Pods of 0.2.0 and earlier have none."""
+    port_names: frozenset[str]
+
+
+class ReplicaLister(Protocol):
+    """Lists the pods of the control plane."""
+
+    def list_replicas(self) -> list[Replica]:
+        """Return the replicas that have not terminated. Raises PlatformError."""
+
+
+@dataclass(frozen=True)
+class Feature:
+    """Identifies the replicas that support a setting."""
+
+    since: Version
+    marker_port: str = ""
+    """A container port that came with the feature. It identifies replicas that have no version label."""
+
+    def is_supported_by(self, replica: Replica) -> bool:
+        """Return whether a replica supports the feature."""
+        try:
+            return Version(replica.version) >= self.since
+        except InvalidVersion:
+            return self.marker_port in replica.port_names
+
+
+_SINCE_DURABLE_PORT: Final = Feature(Version("0.2.0"), DURABLE_PORT_NAME)
+_SINCE_BROKER_PORT: Final = Feature(Version("0.2.0"), BROKER_PORT_NAME)
+_SPEC_FIELDS: Final = {
+    **dict.fromkeys(("on", "answers", "durable", "jobs"), _SINCE_DURABLE_PORT),
+    **dict.fromkeys(("connections", "http", "public", "calls", "try"), _SINCE_BROKER_PORT),
+}
+
+
+def require_spec_support(event: FunctionDeploy, cluster: ReplicaLister) -> None:
+    """Raise ReplicaOutdated if a running replica does not support a field that the event sets."""
+    values = {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}
+    _require([(f"spec.{name}", feature) for name, feature in _SPEC_FIELDS.items() if values[name]], cluster)
+
+
+def require_web_application_support(cluster: ReplicaLister) -> None:
+    """Raise ReplicaOutdated if a running replica would probe a web application's own `/health` route."""
+    _require([("a web application", _SINCE_BROKER_PORT)], cluster)
+
+
+def _require(features: Iterable[tuple[str, Feature]], cluster: ReplicaLister) -> None:
+    replicas = None
+    for description, feature in features:
+        replicas = cluster.list_replicas() if replicas is None else replicas
+        if outdated := next((replica for replica in replicas if not feature.is_supported_by(replica)), None):
+            raise ReplicaOutdated(
+                f"{description}: control plane pod {outdated.pod} runs an earlier release that does not "
+                "support this setting; retry after the upgrade has finished"
+            )
