@@ -1,4 +1,4 @@
-"""The platform program: one environment's configuration in, Platform built, its outputs exported."""
+"""The platform's Pulumi program: reads the stack configuration and declares the Platform."""
 
 import pulumi
 
