@@ -1,6 +1,6 @@
-"""Turns events into updates of functions' stacks.
+"""Turns events into updates of function stacks.
 
-Begin with `carry_out`: it is the way of an event that changes a function. `app` is the service's interface,
-and `assembly` makes it. Each room describes itself in its `__init__.py`; `lint-imports` checks who may import
-whom (pyproject.toml).
+Start with `event_processor`, which processes an event that changes a function. `app` is the interface of the
+control plane, and `assembly` constructs it. Each package is described in its `__init__.py`. `lint-imports`
+enforces the import rules in pyproject.toml.
 """

@@ -1,4 +1,4 @@
-"""The approval gates of a process: the rules that apply to a function, and counts of plans by outcome."""
+"""Looks up a function's approval gates, tracks pending plans, and counts plans by outcome."""
 
 import logging
 from typing import Final
@@ -7,8 +7,8 @@ from automation.events.model import Event, FunctionEvent, FunctionId
 from automation.functions.approvals import EXPIRED, REJECTED
 from automation.functions.plans import PendingApproval
 from automation.functions.state import FunctionState
-from automation.pending_plans import PendingPlans
-from automation.threads import Counts
+from automation.pending_plans import PendingPlanIndex
+from automation.threads import ThreadSafeCounter
 from components.settings import approval_rules
 from components.settings.approval_rules import GateSettings
 
@@ -22,36 +22,36 @@ _LOG: Final = logging.getLogger(__name__)
 class ApprovalGates:
     """Rules and counts of approval gates, thread-safe. Decisions depend on the recorded states only."""
 
-    def __init__(self, settings: GateSettings, waiting: PendingPlans) -> None:
-        self._waiting = waiting
+    def __init__(self, settings: GateSettings, pending: PendingPlanIndex) -> None:
+        self._pending_plans = pending
         self.rules = approval_rules.parse(settings.rules) if settings.rules else ()
-        self.seconds = settings.expiry_seconds
+        self.expiry_seconds = settings.expiry_seconds
         """Seconds after which a pending approval expires."""
-        self.counts = Counts(OUTCOMES)
+        self.counts = ThreadSafeCounter(OUTCOMES)
         """Number of plans of this process by outcome."""
 
     def rules_for(self, function: FunctionId) -> list[approval_rules.Rule]:
         """Return the rules for a function. Without any its events need no plan."""
         return [rule for rule in self.rules if rule.is_for(function)]
 
-    def differing_calls(self, function: FunctionId) -> int | None:
-        """Return how many calls may differ or fail in a function's trial; None: no rule wants one."""
+    def max_differing_invocations(self, function: FunctionId) -> int | None:
+        """Return how many invocations may differ or fail in a replay test, or None if no rule applies."""
         limits = (rule.calls_differ_above for rule in self.rules_for(function))
-        return min((one for one in limits if one is not None), default=None)
+        return min((limit for limit in limits if limit is not None), default=None)
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
-        """See UpdateObserver. List the plan that waits now, and note what became of the one before."""
-        was, waits = old.parked, new.parked
-        if was and (waits is None or waits.plan_id != was.plan_id):
-            self._waiting.forget_event(was.plan_id)
-            if outcome := _outcome(was, new, event):
-                self._count(outcome, new.function, was)
-        if waits and (was is None or waits.plan_id != was.plan_id):
-            self._waiting.note(new.function, waits)
-            self._count(PARKED, new.function, waits)
+        """See UpdateObserver. Index the new pending plan, and count the outcome of the previous one."""
+        previous, current = old.parked, new.parked
+        if previous and (current is None or current.plan_id != previous.plan_id):
+            self._pending_plans.erase_event(previous.plan_id)
+            if outcome := _outcome(previous, new, event):
+                self._count(outcome, new.function, previous)
+        if current and (previous is None or current.plan_id != previous.plan_id):
+            self._pending_plans.add(new.function, current)
+            self._count(PARKED, new.function, current)
 
     def _count(self, outcome: str, function: FunctionId, parked: PendingApproval) -> None:
         self.counts.add(outcome)
@@ -65,8 +65,10 @@ class ApprovalGates:
 
 
 def _outcome(parked: PendingApproval, state: FunctionState, event: Event | None) -> str:
-    """Return what became of a plan that no longer waits; empty if a later event took its place."""
+    """Return the outcome of a plan that is no longer pending, or "" if it was superseded."""
     if isinstance(event, FunctionEvent) and event.meta.plan_id == parked.plan_id:
         return APPROVED
-    ends = (one for one in reversed(state.handled) if one.fields.get("plan_id") == parked.plan_id)
-    return next((one.status for one in ends if one.status in (EXPIRED, REJECTED)), "")
+    plan_replies = (
+        reply for reply in reversed(state.handled) if reply.fields.get("plan_id") == parked.plan_id
+    )
+    return next((reply.status for reply in plan_replies if reply.status in (EXPIRED, REJECTED)), "")

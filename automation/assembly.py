@@ -1,14 +1,21 @@
-"""Puts the parts of automation together; nothing else knows all of them.
+"""Constructs the automation and its periodic tasks. No other module knows all dependencies.
 
-Every replica does all background work, but for the logs of functions, which one at a time reads and keeps;
-the module of each task says how often. It finishes interrupted updates, gives waiting builds their turn,
-gives runs as Jobs theirs and records how they end, moves canaries on or back, compares objects with what was
-applied, has images that run scanned again, rejects expired plans, tries whether network policies are
-enforced, and reports builds whose monitor did not, by the same rules and with the same event id. It remembers
-for a day how functions' processes ended (`automation/calls/calls.py`). Every hour it removes the stacks of
-functions that were deleted 24 hours ago, reports builds as `lost` 5 minutes after their deadline, has the
-code of revisions kept that is missing, and finds unsent events. Its first hourly round reads all stacks,
-later ones those that have changed.
+Every replica runs all background tasks, except that one replica at a time collects function logs. Each task's
+module sets its interval. The tasks:
+- finish interrupted updates
+- start queued builds
+- start queued Job runs and record their results
+- advance or roll back canaries
+- detect drift
+- rescan deployed images
+- reject expired plans
+- check that network policies are enforced
+- report builds whose monitor did not, with the same rules and event ID
+- retain the exit reasons of function processes for a day (`automation/calls/invoker.py`)
+
+An hourly sweep removes the stacks of functions that were deleted 24 hours ago, reports builds as `lost` 5
+minutes after their deadline, stores missing revision code, and finds unsent events. The first sweep reads all
+stacks. Later sweeps read those that have changed.
 """
 
 from automation.app import Automation
@@ -17,35 +24,35 @@ from automation.background.checks import (
     POLICY_SECONDS,
     TOPOLOGY,
     TOPOLOGY_SECONDS,
-    PolicyCheck,
+    NetworkPolicyCheck,
     TopologyRetries,
 )
 from automation.background.drift import DRIFT_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.task_failures import SHARE_SECONDS
-from automation.background.troubles import SURVEY_SECONDS, TROUBLE_SECONDS
+from automation.background.troubles import FAILURE_CHECK_SECONDS, MAX_SURVEY_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
-from automation.calls.calls import ENDS_SECONDS
-from automation.calls.foreign_events import STARTS
+from automation.calls.calls import PROCESS_EXIT_POLL_SECONDS
+from automation.calls.foreign_events import MAX_CONCURRENT_DELIVERIES
 from automation.calls.jobs import RUN_SECONDS, JobRunWatcher
 from automation.calls.messages import SchedulerCallbacks
-from automation.calls.statistics import ROUND_SECONDS as SAMPLE_SECONDS
-from automation.calls.statistics import CallCounter, CallHistory
+from automation.calls.statistics import POLL_SECONDS as SAMPLE_SECONDS
+from automation.calls.statistics import InvocationCounter, StatisticsSource
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.function_stacks import records
-from automation.parts import Parts
+from automation.parts import Dependencies
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
-from automation.ports import OFF, Tracer
+from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
-from automation.trial_watcher import TRIAL_SECONDS, TrialWatcher
+from automation.trial_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 
 
-def create(settings: AutomationSettings, tracer: Tracer = OFF) -> Automation:
+def create(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Automation:
     """Return the automation for these settings, with its periodic tasks.
 
     Raises ValueError for an unknown engine.
@@ -53,16 +60,16 @@ def create(settings: AutomationSettings, tracer: Tracer = OFF) -> Automation:
     return assemble(connect(settings, tracer))
 
 
-def assemble(parts: Parts) -> Automation:
-    """Return an automation with its periodic tasks over these parts, which it closes at its end."""
-    automation = Automation(parts)
+def assemble(deps: Dependencies) -> Automation:
+    """Return an automation with its periodic tasks. It closes `deps` when it is closed."""
+    automation = Automation(deps)
     automation.subscriptions.start()
-    automation.periodic_tasks.rounds = tuple(_periodic_tasks(automation, parts))
+    automation.periodic_tasks.tasks = tuple(_periodic_tasks(automation, deps))
     return automation
 
 
-def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
-    """Return the clients of the outside systems that the settings name."""
+def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Dependencies:
+    """Return the clients of the external systems in the settings."""
     # Imported here, because the adapters load boto3, which is slow.
     from automation.adapters import function_stacks, http, registries
     from automation.adapters.http import HttpDeadLetterSink, HttpFunctions
@@ -73,18 +80,18 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
         KubernetesJobRuns,
         KubernetesRollouts,
         KubernetesSubscriptions,
-        KubernetesTaskTurns,
+        KubernetesTaskCursor,
         KubernetesTopology,
     )
     from automation.adapters.observability import Loki, PrometheusCalls
-    from automation.adapters.s3 import S3Objects, S3Store, StorageConditions
+    from automation.adapters.s3 import ConditionalWriteCheck, S3Objects, S3Store
     from automation.builds import preparation
 
-    scheduler, refused = http.scheduler_sink(settings), settings.refused_events_url
+    scheduler, dead_letter_url = http.scheduler_sink(settings), settings.refused_events_url
     prometheus = settings.functions.prometheus_uri
     stacks = function_stacks.create(settings)
     loki = settings.functions.loki_uri
-    return Parts(
+    return Dependencies(
         settings=settings,
         tracer=tracer,
         wrappers=preparation.read_wrappers(settings.runtimes_folder),
@@ -97,68 +104,87 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
         services=KubernetesRollouts(settings),
         pod_logs=KubernetesFunctionLogs(settings),
         jobs=KubernetesJobRuns(settings),
-        turns=lambda task: KubernetesTaskTurns(settings, task),
+        turns=lambda task: KubernetesTaskCursor(settings, task),
         subscriptions=KubernetesSubscriptions(settings),
         functions=HttpFunctions(settings),
-        broker=http.starts(settings),
-        outbox=http.outbox(settings) if settings.outbox_kinds else None,
+        broker=http.create_trigger_sink(settings),
+        outbox=http.create_outbox(settings) if settings.outbox_kinds else None,
         scheduler=SchedulerCallbacks(scheduler) if scheduler else None,
-        dead_letters=HttpDeadLetterSink(refused, connections=STARTS) if refused else None,
+        dead_letters=HttpDeadLetterSink(dead_letter_url, connections=MAX_CONCURRENT_DELIVERIES)
+        if dead_letter_url
+        else None,
         topology=None if settings.environment == "local" else KubernetesTopology(settings),
         call_counts=PrometheusCalls(prometheus, settings.namespace) if prometheus else None,
         calls=_call_history(settings),
-        collected_logs=Loki(settings, lambda one: records.read(stacks, one).state) if loki else None,
-        not_durable=StorageConditions(settings).refusal,
+        collected_logs=Loki(settings, lambda function: records.read(stacks, function).state)
+        if loki
+        else None,
+        not_durable=ConditionalWriteCheck(settings).unsupported_reason,
     )
 
 
-def _call_history(settings: AutomationSettings) -> CallHistory | None:
+def _call_history(settings: AutomationSettings) -> StatisticsSource | None:
     """Return the source of call statistics: Prometheus, or in `local` without it the functions' pods."""
     from automation.adapters.observability import PodMetrics, PrometheusHistory
 
     if settings.functions.prometheus_uri:
         return PrometheusHistory(settings.functions.prometheus_uri, settings.namespace)
     if settings.environment == "local":
-        return CallCounter(PodMetrics(settings))
+        return InvocationCounter(PodMetrics(settings))
     return None
 
 
-def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
+def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[PeriodicTask]:
     """Return the tasks that run without an event."""
-    settings, clock = parts.settings, parts.clock
-    cleanup = StackCleanup(parts, automation.apply, automation.expire)
-    reconciler = UnreportedBuilds(parts.builds, lambda function: automation.state(function).build, clock)
-    watcher = RolloutWatcher(parts.rollouts, automation.apply, clock, parts.call_counts, parts.system)
-    starter = BuildStarter(parts.builds, parts.build_queue, automation.admit_build, clock)
-    cluster = parts.jobs, parts.runs, automation.state, automation.job_runs.limits
-    jobs = JobRunWatcher(*cluster, parts.turn(RUNS), clock)
-    trials = TrialWatcher(parts, automation.state, automation.end_trial)
+    settings, clock = deps.settings, deps.clock
+    cleanup = StackCleanup(deps, automation.process_observation, automation.expire_approval)
+    reconciler = UnreportedBuilds(deps.builds, lambda function: automation.state(function).build, clock)
+    watcher = RolloutWatcher(
+        deps.rollouts, automation.process_observation, clock, deps.call_counts, deps.system
+    )
+    starter = BuildStarter(deps.builds, deps.build_queue, automation.admit_build, clock)
+    cluster = deps.jobs, deps.runs, automation.state, automation.job_runs.limits
+    jobs = JobRunWatcher(*cluster, deps.task_cursor(RUNS), clock)
+    trials = ReplayTestWatcher(deps, automation.state, automation.end_trial)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
-        PeriodicTask("sweep", cleanup.round, CLEANUP_SECONDS),
-        PeriodicTask("interrupted updates", Reconciler(parts, automation.apply).round, RECONCILER_SECONDS),
-        PeriodicTask("reconciliation", reconciler.round, RECONCILE_SECONDS),
-        PeriodicTask(ROLLOUTS, watcher.round, ROLLOUT_SECONDS, watcher.pace),
-        PeriodicTask(BUILDS, starter.round, RECONCILE_SECONDS, starter.pace),
-        PeriodicTask("process ends", automation.ends.round, ENDS_SECONDS),
-        PeriodicTask(LOGS, automation.collector.round, log_seconds),
-        PeriodicTask(RUNS, jobs.round, RUN_SECONDS),
-        PeriodicTask(TRIALS, trials.round, TRIAL_SECONDS, trials.pace),
-        PeriodicTask("durable runs", automation.durable_runs.round, DURABLE_SECONDS),
-        PeriodicTask("drift", automation.drift.round, DRIFT_SECONDS),
-        PeriodicTask("failed calls", automation.troubles.count_calls, TROUBLE_SECONDS),
-        PeriodicTask("survey", automation.troubles.survey, SURVEY_SECONDS, automation.troubles.pace),
-        PeriodicTask("task failures", automation.task_failures.round, SHARE_SECONDS),
+        PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
+        PeriodicTask(
+            "interrupted updates",
+            Reconciler(deps, automation.process_observation).run_once,
+            RECONCILER_SECONDS,
+        ),
+        PeriodicTask("reconciliation", reconciler.run_once, RECONCILE_SECONDS),
+        PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),
+        PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
+        PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
+        PeriodicTask(LOGS, automation.collector.run_once, log_seconds),
+        PeriodicTask(RUNS, jobs.run_once, RUN_SECONDS),
+        PeriodicTask(TRIALS, trials.run_once, REPLAY_TEST_POLL_SECONDS, trials.next_interval),
+        PeriodicTask("durable runs", automation.durable_runs.run_once, DURABLE_SECONDS),
+        PeriodicTask("drift", automation.drift.run_once, DRIFT_SECONDS),
+        PeriodicTask(
+            "failed calls", automation.health_monitor.count_failed_invocations, FAILURE_CHECK_SECONDS
+        ),
+        PeriodicTask(
+            "survey",
+            automation.health_monitor.survey,
+            MAX_SURVEY_SECONDS,
+            automation.health_monitor.next_interval,
+        ),
+        PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
     ]
     if settings.scans.image:
-        tasks.append(PeriodicTask(SCANS, ImageScanner(parts, automation.apply).round, SCAN_SECONDS))
-    if isinstance(parts.calls, CallCounter):
-        tasks.append(PeriodicTask("calls", parts.calls.round, SAMPLE_SECONDS))
-    if parts.topology:
-        tasks.append(PeriodicTask(TOPOLOGY, TopologyRetries(parts.topology).round, TOPOLOGY_SECONDS))
+        tasks.append(
+            PeriodicTask(SCANS, ImageScanner(deps, automation.process_observation).run_once, SCAN_SECONDS)
+        )
+    if isinstance(deps.calls, InvocationCounter):
+        tasks.append(PeriodicTask("calls", deps.calls.run_once, SAMPLE_SECONDS))
+    if deps.topology:
+        tasks.append(PeriodicTask(TOPOLOGY, TopologyRetries(deps.topology).run_once, TOPOLOGY_SECONDS))
     if settings.closed_url:
-        check = PolicyCheck(settings.closed_url, parts.turn(POLICIES), clock, parts.system)
-        tasks.append(PeriodicTask(POLICIES, check.round, POLICY_SECONDS, check.pace))
+        check = NetworkPolicyCheck(settings.closed_url, deps.task_cursor(POLICIES), clock, deps.system)
+        tasks.append(PeriodicTask(POLICIES, check.run_once, POLICY_SECONDS, check.next_interval))
     if settings.gates.rules:
-        tasks.append(PeriodicTask("expiries", cleanup.expire, EXPIRY_SECONDS))
+        tasks.append(PeriodicTask("expiries", cleanup.expire_approvals, EXPIRY_SECONDS))
     return tasks

@@ -1,6 +1,8 @@
-"""Carries out an event that changes a function: `carry_out` is the whole way, from the record to the answer.
+"""Processes an event that changes a function.
 
-Runs in worker threads. Nothing of a function is kept between two events.
+`process_event` loads the function's state, prepares the build context, asks the state machine for the next
+state, checks the approval gates, and applies the result to the function's stack. `event_queues` calls it on a
+worker thread, one event per function at a time. It keeps no state between events.
 """
 
 import contextlib
@@ -14,7 +16,7 @@ from typing import Final
 
 from automation import planning, public_probe
 from automation.builds import history, preparation
-from automation.builds.preparation import Prepared
+from automation.builds.preparation import PreparedContext
 from automation.compat import replicas
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events.model import (
@@ -42,31 +44,31 @@ from automation.functions import (
     rollouts,
     state_machine,
 )
-from automation.functions.program import ADDRESS_TYPE, function_program, outputs, trial_job, with_url
+from automation.functions.program import ADDRESS_TYPE, function_program, outputs, replay_test_job, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ApplyStack,
     CodeRequest,
     Command,
+    EventInput,
     FunctionState,
-    InternalStimulus,
+    Observation,
     Reconcile,
     RemoveContexts,
     RemoveStack,
-    Requested,
     RolloutObserved,
     SendReply,
     ServiceLost,
     StoreContext,
 )
-from automation.functions.state_machine import ended
-from automation.parts import Parts
-from automation.ports import ResourceGone, Source
-from automation.source.image_layers import NotReplaceable, Pushed
+from automation.functions.state_machine import with_build_completed
+from automation.parts import Dependencies
+from automation.ports import ObjectLocation, ResourceGone
+from automation.source.image_layers import NotReplaceable, PushedImage
 from components import naming
 from components.manifests.function import WEB
 
-_SPANS: Final[Mapping[type[Command], str]] = {
+_SPAN_NAMES: Final[Mapping[type[Command], str]] = {
     StoreContext: "store context",
     ApplyStack: "update stack",
     RemoveContexts: "remove contexts",
@@ -75,212 +77,241 @@ _SPANS: Final[Mapping[type[Command], str]] = {
 _LOG: Final = logging.getLogger(__name__)
 
 
-def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Parts) -> Reply:
-    """Carry out an event; once this returns, its result is recorded. Raises PlatformError.
+def process_event(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Dependencies) -> Reply:
+    """Process one event and persist the result. Raises PlatformError.
 
-    A dry run goes the same way up to the first effect. If the function's stack has changed meanwhile, the way
-    begins again. `superseded` are earlier events that this one has replaced in the queue.
+    Processing restarts on a write conflict. A dry run stops before the first side effect. `superseded` are
+    the earlier events that this one replaced in the queue.
     """
-    return records.retry(partial(_process, event, superseded, parts), parts.system)
+    return records.retry_on_conflict(partial(_process, event, superseded, deps), deps.system)
 
 
-def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Parts) -> Reply:
-    now, meta = parts.clock(), event.meta
-    with contextlib.ExitStack() as held:
-        # Read the function's record, and what the event's sender cannot know.
-        with parts.tracer.span("read stack"):
-            record = _read(event, parts)
-        before = _present_state(record, now)
-        is_new, waiting = not before.knows(meta), before.parked
-        request = Requested(event=event, superseded=superseded)
+def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Dependencies) -> Reply:
+    now, meta = deps.clock(), event.meta
+    with contextlib.ExitStack() as cleanup:
+        # Read the function's record, and add server-side data to the request.
+        with deps.tracer.span("read stack"):
+            record = _read_record(event, deps)
+        before = _current_state(record, now)
+        is_new, pending_approval = not before.has_handled(meta), before.parked
+        request = EventInput(event=event, superseded=superseded)
         if is_new:
-            before, request = _completed(before, request, parts)
+            before, request = _enrich_request(before, request, deps)
 
-        # Prepare: the code that the event brings or names becomes a build context.
+        # Turn the event's code into a build context.
         context = None
         if code := state_machine.code_request(before, request, now):
-            context = _prepared(code, before, parts, now)
-            held.callback(context.close)
+            context = _prepare_build_context(code, before, deps, now)
+            cleanup.callback(context.close)
             if context.build.handler.startswith(WEB) and not meta.dry_run:
-                replicas.require_web_application_support(parts.services)
+                replicas.require_web_application_support(deps.services)
             request = replace(request, build=context.build)
 
-        # Decide what the function becomes.
+        # Decide the function's next state.
         decision, approved = state_machine.decide(before, request, now), ""
         if is_new and isinstance(event, BuildRequest):
-            public.require_guards(decision.state, parts.settings)
+            public.require_guards(decision.state, deps.settings)
         if is_new:
-            public.require_room(before, decision.state, parts.settings, parts.directory.summaries)
+            public.require_quota(before, decision.state, deps.settings, deps.function_list.summaries)
 
-        # Plan, for those who want to see it first, or have to agree.
-        if meta.dry_run or (is_new and (meta.plan_id or parts.gates.rules_for(before.function))):
-            plan = planning.Planned(request, before, decision, context, waiting, parts, now)
+        # Create a plan for a dry run or an approval gate.
+        if meta.dry_run or (is_new and (meta.plan_id or deps.gates.rules_for(before.function))):
+            plan = planning.PlannedEvent(request, before, decision, context, pending_approval, deps, now)
             if meta.dry_run:
-                return plan.answer()
-            decision, approved = planning.judged(plan, decision, now)
+                return plan.dry_run_reply()
+            decision, approved = planning.apply_gates(plan, decision, now)
 
-        # A new build gets its place: here if only code is new, in a free slot, or in the queue.
+        # Schedule a new build: push it in process, reserve a slot, or queue it.
         pushed = None
-        if context and _begins(before, decision):
-            decision, pushed = _placed(request, before, decision, context, parts, held)
+        if context and _starts_new_build(before, decision):
+            decision, pushed = _schedule_build(request, before, decision, context, deps, cleanup)
 
-        # Carry out, record and tell: the first failure ends that, and the record stays as it was.
-        state = approvals.after(before, approvals.with_approval(decision.state, approved), now)
-        state = _with_events(before, state, event, now, parts)
+        # Execute the commands. The first failure stops execution and leaves the record unchanged.
+        state = approvals.update_pending_approval(
+            before, approvals.with_approval(decision.state, approved), now
+        )
+        state = _enqueue_lifecycle_events(before, state, event, now, deps)
         if pushed:
-            end, result = ended(state, request, later := parts.clock(), pushed)
-            state = _with_events(state, approvals.with_approval(end, ""), result, later, parts)
-        reply = _carried_out(decision.commands, _Change(record, state, event, now, context), parts)
+            finished_state, result = with_build_completed(state, request, pushed_at := deps.clock(), pushed)
+            state = _enqueue_lifecycle_events(
+                state, approvals.with_approval(finished_state, ""), result, pushed_at, deps
+            )
+        reply = _execute_commands(decision.commands, _Change(record, state, event, now, context), deps)
 
-        # Answer.
+        # Reply.
         assert reply is not None, "every event is answered"
-        replaced = approvals.replaced(before, state)
-        return reply.with_notes([replaced.replaced_note] if replaced else [])
+        replaced = approvals.superseded_approval(before, state)
+        return reply.with_notes([replaced.superseded_note] if replaced else [])
 
 
-def apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, version: str = "") -> bool:
-    """Apply what the service has seen itself; return whether the state has changed. Raises PlatformError.
+def process_observation(
+    function: FunctionId, observation: Observation, deps: Dependencies, version: str = ""
+) -> bool:
+    """Apply something that the control plane observed, such as rollout status or drift.
 
-    With `version`, nothing is applied unless the stack has this version.
+    Returns True if the state changed. With `version`, nothing is applied unless the stack has that version.
+    Raises PlatformError.
     """
-    return records.retry(partial(_apply, function, stimulus, parts, version), parts.system)
+    return records.retry_on_conflict(
+        partial(_apply_observation, function, observation, deps, version), deps.system
+    )
 
 
-def _apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, version: str) -> bool:
-    record, now = records.read(parts.stacks, function), parts.clock()
+def _apply_observation(
+    function: FunctionId, observation: Observation, deps: Dependencies, version: str
+) -> bool:
+    record, now = records.read(deps.stacks, function), deps.clock()
     if version and record.version != version:
         return False
-    before = _present_state(record, now)
-    if isinstance(stimulus, RolloutObserved):
-        stimulus = public_probe.probed(stimulus, before, parts)
-    state, commands = state_machine.decide(before, stimulus, now)
-    if record.is_behind and not commands and isinstance(stimulus, RolloutObserved):
-        # The Service may have a revision that the record does not know, and no observation of that counts.
+    before = _current_state(record, now)
+    if isinstance(observation, RolloutObserved):
+        observation = public_probe.apply_public_probe(observation, before, deps)
+    state, commands = state_machine.decide(before, observation, now)
+    if record.is_behind and not commands and isinstance(observation, RolloutObserved):
+        # The Service may have a revision that is not in the record. Observations of it are ignored.
         state, commands = state_machine.decide(before, Reconcile(), now)
-    elif commands and isinstance(stimulus, RolloutObserved) and parts.rollouts.is_stale(function, stimulus):
+    elif (
+        commands
+        and isinstance(observation, RolloutObserved)
+        and deps.rollouts.is_stale(function, observation)
+    ):
         return False
-    state = approvals.after(before, approvals.with_approval(state, ""), now)
-    state = _with_events(before, state, None, now, parts)
-    _carried_out(commands, _Change(record, state, None, now, None), parts)
+    state = approvals.update_pending_approval(before, approvals.with_approval(state, ""), now)
+    state = _enqueue_lifecycle_events(before, state, None, now, deps)
+    _execute_commands(commands, _Change(record, state, None, now, None), deps)
     # Removing sent events from the outbox is no change.
     return replace(state, outbox=before.outbox) != before
 
 
-def _present_state(record: Record, now: datetime.datetime) -> FunctionState:
-    """Return the state to decide on: the recorded one, allowing for time and for an unfinished update."""
+def _current_state(record: Record, now: datetime.datetime) -> FunctionState:
+    """Return the recorded state, adjusted for expired approvals and an interrupted update."""
     state = approvals.with_expiry(record.state, now)
     return rollouts.after_interruption(state, now) if record.is_behind else state
 
 
 @dataclass(frozen=True)
 class _Change:
-    """What is carried out: from a function's record to its next state."""
+    """A transition from a function's record to its next state."""
 
     record: Record
     state: FunctionState
     event: FunctionEvent | None
     now: datetime.datetime
-    context: Prepared | None
+    context: PreparedContext | None
 
 
-def _read(event: FunctionEvent, parts: Parts) -> Record:
+def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
     """Return the function's record.
 
     Before a new revision is rolled out, the status of the running one is recorded: a later rollback needs it.
     """
-    record = records.read(parts.stacks, event.function)
+    record = records.read(deps.stacks, event.function)
     rolls_out = isinstance(event, BuildComplete | FunctionDeploy | FunctionRestart)
-    rolls_out = rolls_out or parts.settings.pushes_images
-    if rolls_out and not event.meta.dry_run and rollouts.wants_a_look(record.state):
-        at, seen = parts.clock(), parts.rollouts.look(event.function)
-        if seen and apply(event.function, replace(seen, at=at), parts):
-            return records.read(parts.stacks, event.function)
+    rolls_out = rolls_out or deps.settings.pushes_images
+    if rolls_out and not event.meta.dry_run and rollouts.needs_observation(record.state):
+        observed_at, observation = deps.clock(), deps.rollouts.observe_function(event.function)
+        if observation and process_observation(event.function, replace(observation, at=observed_at), deps):
+            return records.read(deps.stacks, event.function)
     return record
 
 
-def _completed(state: FunctionState, request: Requested, parts: Parts) -> tuple[FunctionState, Requested]:
-    """Return the state and the request with what the event's sender cannot know. Raises PlatformError."""
-    event, settings, waiting = request.event, parts.settings, state.parked
+def _enrich_request(
+    state: FunctionState, request: EventInput, deps: Dependencies
+) -> tuple[FunctionState, EventInput]:
+    """Add server-side data to the request: image digest, queue state and policies.
+
+    Raises PlatformError.
+    """
+    event, settings, pending_approval = request.event, deps.settings, state.parked
     meta = event.meta
     if isinstance(event, BuildFailed):
-        event = _with_pod_events(event, parts)
+        event = _with_pod_events(event, deps)
     if isinstance(event, FunctionDeploy) and not meta.dry_run:
-        replicas.require_spec_support(event, parts.services)
+        replicas.require_spec_support(event, deps.services)
     if isinstance(event, FunctionRollback):
-        event = _with_image(event, state, parts)
-    if parts.gates.rules_for(state.function):
-        event = _by_digest(event, parts)
+        event = _rebuild_if_image_missing(event, state, deps)
+    if deps.gates.rules_for(state.function):
+        event = _pin_image_digest(event, deps)
     if isinstance(event, BuildComplete):
-        state, event = _as_pushed(state, event, parts)
-    if meta.plan_id:  # the plan that it approves waits no more
+        state, event = _verify_build_result(state, event, deps)
+    if meta.plan_id:  # the approved plan is no longer pending
         state = replace(state, parked=None)
     queue = (
-        parts.build_queue.limiting(event.function.third_party_id) if isinstance(event, BuildRequest) else None
+        deps.build_queue.read_for_new_build(event.function.third_party_id)
+        if isinstance(event, BuildRequest)
+        else None
     )
     durable = isinstance(event, FunctionDeploy) and event.configuration.durable
-    may_forget = len(state.previous) >= revisions.KEPT and state.may_have_runs
+    may_evict_revision = len(state.previous) >= revisions.HISTORY_LIMIT and state.may_have_runs
     return state, replace(
         request,
         event=event,
-        not_durable=parts.not_durable() if durable else "",
+        not_durable=deps.not_durable() if durable else "",
         build_queue=queue,
         waits=meta.dry_run and queue is not None,
         policy=settings.rollout,
-        differing_calls=parts.gates.differing_calls(state.function),
+        differing_calls=deps.gates.max_differing_invocations(state.function),
         scan_policy=settings.scans,
         architecture=settings.functions.architecture,
-        parked_by=waiting.by if waiting and waiting.plan_id == meta.plan_id else "",
-        awaited=parts.open_runs.revisions(state.function) if may_forget else frozenset(),
+        parked_by=pending_approval.by
+        if pending_approval and pending_approval.plan_id == meta.plan_id
+        else "",
+        awaited=deps.open_runs.revisions(state.function) if may_evict_revision else frozenset(),
     )
 
 
-def _with_pod_events(event: BuildFailed, parts: Parts) -> BuildFailed:
-    """Add the pod's Kubernetes events, unless the API server does not answer.
+def _with_pod_events(event: BuildFailed, deps: Dependencies) -> BuildFailed:
+    """Add the pod's Kubernetes events, unless the API server is unavailable.
 
-    The build's monitor may not read them: a Role cannot be limited to one pod's events, and each build would
-    see those of all third parties.
+    The build monitor may not read them. A Role cannot be limited to one pod's events, so each build would see
+    those of all tenants.
     """
     if not event.pod_name or event.pod_events:
         return event
     try:
-        return replace(event, pod_events=parts.builds.pod_events(event.pod_name))
+        return replace(event, pod_events=deps.builds.pod_events(event.pod_name))
     except PlatformError as error:
-        about = {"kl_event_id": event.meta.id, "kl_function": str(event.function)}
-        _LOG.info("failed to add pod events to a build result", extra={**about, "kl_error": error.message})
+        log_fields = {"kl_event_id": event.meta.id, "kl_function": str(event.function)}
+        _LOG.info(
+            "failed to add pod events to a build result", extra={**log_fields, "kl_error": error.message}
+        )
         return event
 
 
-def _with_image(event: FunctionRollback, state: FunctionState, parts: Parts) -> FunctionRollback | BuildStart:
-    """Return a rollback; if its image is gone, a build of the code that ran then."""
-    if state.removed and state.deleted_at and _lacks(state.removed.deployment.image, parts):
+def _rebuild_if_image_missing(
+    event: FunctionRollback, state: FunctionState, deps: Dependencies
+) -> FunctionRollback | BuildStart:
+    """Turn a rollback into a rebuild if the target image is missing from the registry."""
+    if state.removed and state.deleted_at and _image_is_missing(state.removed.deployment.image, deps):
         raise InvalidEvent(f"{state.function} was deleted and its image no longer exists: deploy it again")
     if state.deployment is None:
         return event
-    with contextlib.suppress(InvalidEvent):  # refusing a rollback is left to the decision
-        target = revisions.target_of(state, event)
-        if target.content_hash and target.image != state.deployment.image and _lacks(target.image, parts):
+    with contextlib.suppress(InvalidEvent):  # the state machine rejects an invalid rollback
+        target = revisions.rollback_target(state, event)
+        if (
+            target.content_hash
+            and target.image != state.deployment.image
+            and _image_is_missing(target.image, deps)
+        ):
             reason = event.reason or f"the image of revision {target.number} no longer exists"
-            return BuildStart.again(event.meta, event.function, target.number, reason)
+            return BuildStart.rebuild(event.meta, event.function, target.number, reason)
     return event
 
 
-def _lacks(image: str, parts: Parts) -> bool:
-    """Return whether an image is known to be gone: a registry that is away holds up no rollback."""
+def _image_is_missing(image: str, deps: Dependencies) -> bool:
+    """True only if the registry confirms it. An unreachable registry must not block a rollback."""
     try:
-        return parts.images.has(image) is False
+        return deps.images.has_image(image) is False
     except PlatformError:
         return False
 
 
-def _by_digest(event: FunctionEvent, parts: Parts) -> FunctionEvent:
-    """Return an event that names an image by its tag with the digest, as far as the registry tells.
-
-    So who approves the event approves that image, whatever is pushed to the tag later.
-    """
+def _pin_image_digest(event: FunctionEvent, deps: Dependencies) -> FunctionEvent:
+    """Resolve the image tag to a digest if possible, so that an approval covers exactly one image."""
 
     def digest_of(image: str) -> str:
-        found = parts.images.find(image)
-        return found.digest if found else ""
+        pushed = deps.images.find(image)
+        return pushed.digest if pushed else ""
 
     if isinstance(event, FunctionDeploy) and event.image and "@" not in event.image:
         digest = digest_of(event.image)
@@ -290,179 +321,182 @@ def _by_digest(event: FunctionEvent, parts: Parts) -> FunctionEvent:
     return event
 
 
-def _as_pushed(
-    state: FunctionState, event: BuildComplete, parts: Parts
+def _verify_build_result(
+    state: FunctionState, event: BuildComplete, deps: Dependencies
 ) -> tuple[FunctionState, BuildComplete]:
-    """Name the image of a build that has ended as the registry does: anybody may send its result.
+    """Take the digest from the registry, because build results are not authenticated.
 
-    Where the registry does not tell the service, what was approved with the build covers no image. Raises
-    DependencyUnavailable, also if the image is not there yet.
+    If the registry cannot confirm the image, the build's approval does not cover it. Raises
+    DependencyUnavailable, also if the image is not in the registry yet.
     """
-    build = builds.awaited(state, event)
+    build = builds.awaited_build(state, event)
     if build is None:
         return state, event
-    found = parts.images.find(build.image)
-    if found is None:  # the local platform has no registry
-        return (state if parts.settings.environment == "local" else replace(state, approved="")), event
-    if not found.digest:
+    pushed = deps.images.find(build.image)
+    if pushed is None:  # the local platform has no registry
+        return (state if deps.settings.environment == "local" else replace(state, approved="")), event
+    if not pushed.digest:
         raise DependencyUnavailable(f"image {build.image} is not in the registry yet; resend the result")
-    size = found.image_bytes or event.image_bytes
-    return state, replace(event, image_digest=found.digest, image_bytes=size)
+    size = pushed.image_bytes or event.image_bytes
+    return state, replace(event, image_digest=pushed.digest, image_bytes=size)
 
 
-def _prepared(code: CodeRequest, state: FunctionState, parts: Parts, now: datetime.datetime) -> Prepared:
-    """Return the build context of an event's code, and an image that differs from it in its code only."""
-    with parts.tracer.span("prepare context"):
-        found = preparation.prepare(code, parts.store, parts.settings, parts.wrappers, parts.images)
-    below = found.build.below_code
-    if below and not reused_images.is_like(state.built, below, now):
-        with parts.tracer.span("find image"):
-            alike = parts.built_images.find(state.function.third_party_id, below)
-        return replace(found, build=replace(found.build, alike=alike))
-    return found
+def _prepare_build_context(
+    code: CodeRequest, state: FunctionState, deps: Dependencies, now: datetime.datetime
+) -> PreparedContext:
+    """Prepare the build context, and look up an image that differs only in its code."""
+    with deps.tracer.span("prepare context"):
+        prepared = preparation.prepare(code, deps.store, deps.settings, deps.wrappers, deps.images)
+    base_hash = prepared.build.below_code
+    if base_hash and not reused_images.is_reusable(state.built, base_hash, now):
+        with deps.tracer.span("find image"):
+            reusable_image = deps.built_images.find(state.function.third_party_id, base_hash)
+        return replace(prepared, build=replace(prepared.build, alike=reusable_image))
+    return prepared
 
 
-def _begins(before: FunctionState, decision: Decision) -> bool:
-    """Whether a decision begins a build."""
-    build, known = decision.state.build, before.build
-    return build is not None and build.is_live and (known is None or known.job_name != build.job_name)
+def _starts_new_build(before: FunctionState, decision: Decision) -> bool:
+    build, previous = decision.state.build, before.build
+    return build is not None and build.is_live and (previous is None or previous.job_name != build.job_name)
 
 
-def _placed(
-    request: Requested,
+def _schedule_build(
+    request: EventInput,
     before: FunctionState,
     decision: Decision,
-    context: Prepared,
-    parts: Parts,
-    held: contextlib.ExitStack,
-) -> tuple[Decision, Pushed | None]:
-    """Return the decision on a new build, and its image if that could be pushed here.
+    context: PreparedContext,
+    deps: Dependencies,
+    cleanup: contextlib.ExitStack,
+) -> tuple[Decision, PushedImage | None]:
+    """Push a code-only layer in process if possible. Otherwise reserve a slot or queue the build.
 
-    An image that cannot be reused after all is built in full. Without a free slot the build waits.
+    Returns the decision and the pushed image, if any. If the image cannot be reused, it is built in full.
     """
     state, commands = decision
-    if parts.settings.pushes_images and reused_images.is_small(state, _size(context)):
+    if deps.settings.pushes_images and reused_images.is_small(state, _archive_size(context)):
         try:
-            with parts.tracer.span("push image"):
-                pushed = _push(state, context, parts)
-            return Decision(reused_images.by_service(state), commands), pushed
+            with deps.tracer.span("push image"):
+                pushed = _push_code_layer(state, context, deps)
+            return Decision(reused_images.mark_pushed_in_process(state), commands), pushed
         except (NotReplaceable, PlatformError) as error:
             extra = {"kl_function": str(state.function), "kl_error": str(error)}
             _LOG.warning("cannot reuse an image; falling back to a full build", extra=extra)
             assert request.build
-            full = replace(request.build, in_full=True, unfit=isinstance(error, NotReplaceable))
-            request = replace(request, build=full)
-            state, commands = state_machine.decide(before, request, parts.clock())
+            full_build = replace(request.build, in_full=True, unfit=isinstance(error, NotReplaceable))
+            request = replace(request, build=full_build)
+            state, commands = state_machine.decide(before, request, deps.clock())
     assert state.build
-    small = state.reuse is not None and not reused_images.compiler(state)
-    slot = parts.build_slots.reserved(state.function, state.build.job_name, small=small)
-    if queue := held.enter_context(slot):
+    small = state.reuse is not None and not reused_images.compiler_tag(state)
+    slot = deps.build_slots.reserve(state.function, state.build.job_name, small=small)
+    if queue := cleanup.enter_context(slot):
         request = replace(request, build_queue=queue, waits=True)
-        return state_machine.decide(before, request, parts.clock()), None
+        return state_machine.decide(before, request, deps.clock()), None
     return Decision(state, commands), None
 
 
-def _push(state: FunctionState, context: Prepared, parts: Parts) -> Pushed:
+def _push_code_layer(state: FunctionState, context: PreparedContext, deps: Dependencies) -> PushedImage:
     assert state.build
     assert state.reuse
-    parts.images.make_ready()
-    return parts.images.push_code(state.build.image, state.reuse.image, context.archive)
+    deps.images.ensure_repositories()
+    return deps.images.push_code(state.build.image, state.reuse.image, context.archive)
 
 
-def _size(context: Prepared) -> int:
+def _archive_size(context: PreparedContext) -> int:
     size = context.archive.seek(0, io.SEEK_END)
     context.archive.seek(0)
     return size
 
 
-def _with_events(
+def _enqueue_lifecycle_events(
     before: FunctionState,
     after: FunctionState,
     event: FunctionEvent | None,
     now: datetime.datetime,
-    parts: Parts,
+    deps: Dependencies,
 ) -> FunctionState:
-    """Return the next state with the events that tell of the change, to be sent once it is recorded."""
-    return parts.outbox.note(before, after, event, now) if parts.outbox else after
+    """Add this change's lifecycle events to the outbox. They are sent once it is recorded."""
+    return deps.outbox.add_events(before, after, event, now) if deps.outbox else after
 
 
-def _carried_out(commands: Sequence[Command], change: _Change, parts: Parts) -> Reply | None:
-    """Carry out commands in order; return the reply if there is one."""
+def _execute_commands(commands: Sequence[Command], change: _Change, deps: Dependencies) -> Reply | None:
+    """Execute the commands in order and return the reply, if any."""
     reply = None
     for command in commands:
         if isinstance(command, SendReply):
-            reply = with_url(command.reply, change.state, parts.settings)
+            reply = with_url(command.reply, change.state, deps.settings)
             continue
-        with parts.tracer.span(_SPANS[type(command)]):
+        with deps.tracer.span(_SPAN_NAMES[type(command)]):
             if isinstance(command, ApplyStack):
-                _update(command, change, parts)
+                _update_stack(command, change, deps)
             elif isinstance(command, RemoveStack):
-                parts.stacks.remove(change.record.stack, expect=change.record.version)
+                deps.stacks.remove(change.record.stack, expect=change.record.version)
             elif isinstance(command, StoreContext):
                 assert change.context, "a build context must be prepared before it is stored"
-                parts.images.make_ready()
-                parts.store.put_context(command.key, change.context.archive)
+                deps.images.ensure_repositories()
+                deps.store.put_context(command.key, change.context.archive)
             elif command.key:
-                parts.store.remove_context(command.key)
+                deps.store.remove_context(command.key)
             else:
-                _remove_contexts(change.record.state, parts)
+                _remove_contexts(change.record.state, deps)
     return reply
 
 
-def _remove_contexts(deleted: FunctionState, parts: Parts) -> None:
+def _remove_contexts(deleted: FunctionState, deps: Dependencies) -> None:
     """Remove the uploaded code and the build contexts that a function had when it was deleted.
 
     Another replica may already have stored the context of the next build, so other contexts stay.
     """
     function = deleted.function
     ids = function.third_party_id, function.parser_id
-    hashes = deleted.content_hashes | {str(one.fields.get("content_hash")) for one in deleted.handled}
-    known = {naming.context_key(*ids, one) for one in hashes}
-    known |= {deleted.build.context_key} if deleted.build else set()
-    folder = Source(bucket=parts.settings.context_bucket, key=naming.context_folder(*ids))
-    for key in sorted(parts.store.keys(folder)):
-        if naming.is_context_key(key) and key not in known:
+    hashes = deleted.content_hashes | {str(handled.fields.get("content_hash")) for handled in deleted.handled}
+    known_keys = {naming.context_key(*ids, content_hash) for content_hash in hashes}
+    known_keys |= {deleted.build.context_key} if deleted.build else set()
+    folder = ObjectLocation(bucket=deps.settings.context_bucket, key=naming.context_folder(*ids))
+    for key in sorted(deps.store.keys(folder)):
+        if naming.is_context_key(key) and key not in known_keys:
             continue
-        build = parts.state(function).build
+        build = deps.state(function).build
         if build is None or build.context_key != key:  # else the same code is being built again
-            parts.store.remove_context(key)
+            deps.store.remove_context(key)
 
 
-def _close_address_first(change: _Change, message: str, parts: Parts) -> str:
+def _close_address_first(change: _Change, message: str, deps: Dependencies) -> str:
     """Delete the DomainMapping if the change closes the public address. Return the stack's version.
 
     The next revision may not protect the address, so no other object changes while the mapping exists. If
     the function becomes private, that is recorded here: an interrupted update leaves the address closed.
     """
-    record, settings = change.record, parts.settings
-    if not record.has_address or public.url(change.state, settings):
+    record, settings = change.record, deps.settings
+    if not record.has_address or public.public_url(change.state, settings):
         return record.version
     stays_public = change.state.configuration.public is not None
     recorded = outputs(record.state if stays_public else access.made_private(record.state), settings)
-    said = {"expect": record.version, "message": f"{message}; removing the public address first"}
-    return parts.stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **said).version
+    write_options = {"expect": record.version, "message": f"{message}; removing the public address first"}
+    return deps.stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **write_options).version
 
 
-def _update(command: ApplyStack, change: _Change, parts: Parts) -> None:
-    """Bring the function's stack to its next state, and tell those who keep something of that."""
-    record, state, settings = change.record, change.state, parts.settings
+def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> None:
+    """Update the function's stack to the next state, and notify the observers."""
+    record, state, settings = change.record, change.state, deps.settings
     if state.trial and state.trial.is_running and state.trial != record.state.trial:
-        parts.jobs.create(trial_job(state, settings))  # first: a trial that is recorded has its Job
-    for each in parts.observers:
-        each.before(record.state, state)
-    said = {"expect": record.version, "message": command.message}
+        deps.jobs.create(
+            replay_test_job(state, settings)
+        )  # first, so that a recorded replay test has its Job
+    for observer in deps.observers:
+        observer.before(record.state, state)
+    write_options = {"expect": record.version, "message": command.message}
     if command.records:
-        parts.stacks.record(record.stack, outputs(state, settings), **said)
+        deps.stacks.record(record.stack, outputs(state, settings), **write_options)
     else:
-        said["expect"] = _close_address_first(change, command.message, parts)
+        write_options["expect"] = _close_address_first(change, command.message, deps)
         program = function_program(state, settings, record.state)
         try:
-            parts.stacks.up(record.stack, program, **said, restore=command.restore)
+            deps.stacks.up(record.stack, program, **write_options, restore=command.restore)
         except ResourceGone:
-            apply(state.function, ServiceLost(), parts)
+            process_observation(state.function, ServiceLost(), deps)
             raise
-    for each in parts.observers:
-        each.after(record.state, state, change.event)
-    history.record_spans(parts.tracer, record.state, state, change.event, change.now)
-    if parts.outbox:
-        parts.outbox.recorded(record.stack, state)
+    for observer in deps.observers:
+        observer.after(record.state, state, change.event)
+    history.record_spans(deps.tracer, record.state, state, change.event, change.now)
+    if deps.outbox:
+        deps.outbox.schedule_recorded(record.stack, state)

@@ -1,11 +1,11 @@
-"""Delivers RabbitMQ's events without Knative Eventing, as a Broker's ingress and its dispatchers do.
+"""Delivers events from RabbitMQ without Knative Eventing, like a Broker's ingress and dispatchers.
 
-An event is acknowledged once each receiver has accepted it and its reply is published, or its dead letter is
-stored. After an earlier failure RabbitMQ delivers it again. An event that is refused for good becomes a dead
-letter at once; eventing-rabbitmq's dispatcher acknowledges it, and it is lost.
+An event is acknowledged once each receiver has accepted it and its reply is published, or once its dead
+letter is stored. If a failure occurs before that, RabbitMQ redelivers it. A permanently rejected event
+becomes a dead letter at once, whereas eventing-rabbitmq's dispatcher acknowledges and loses it.
 
-This process waits between retries, with the event unacknowledged, for less than a minute in all. That is far
-below RabbitMQ's consumer timeout. Events under way at the same time may be delivered in any order.
+The event stays unacknowledged between retries, for less than a minute in total. That is far below RabbitMQ's
+consumer timeout. Concurrent events may be delivered in any order.
 """
 
 import asyncio
@@ -26,17 +26,25 @@ from aio_pika.abc import AbstractIncomingMessage
 from automation import long_messages
 from automation.dead_letters.letters import (
     REJECTED,
-    Letter,
-    Letters,
+    DeadLetter,
+    DeadLetterStore,
     Message,
-    explanations,
-    inside,
-    is_worth_a_retry,
-    keep,
-    receive,
+    failure_attributes,
+    is_retryable_status,
+    parse_dead_letter,
+    structured_attributes,
+    to_stored_message,
     with_failure,
 )
-from automation.dead_letters.rabbitmq import FAILURES, Link, Server, amqp, connect, message_of, open_channel
+from automation.dead_letters.rabbitmq import (
+    AMQP_ERRORS,
+    ReconnectingConnection,
+    Server,
+    connect,
+    message_of,
+    open_channel,
+    to_pika_message,
+)
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, TRACE, UNQUOTED, is_structured
@@ -45,57 +53,57 @@ from components.manifests.function import START_EVENT
 from components.naming import function_name
 from state_storage.system import REAL, System
 
-PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
-"""Of attributes in messages: by the CloudEvents AMQP binding 1.0.2, and by eventing-rabbitmq."""
+ATTRIBUTE_PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
+"""Attribute prefixes of the CloudEvents AMQP binding 1.0.2 and of eventing-rabbitmq."""
 _DATA_TYPE: Final = "datacontenttype"
 _FORWARDED: Final = frozenset((*TRACE, "x-correlation-id"))
 
 SERVICE: Final = "service"
 FUNCTION: Final = "function"
-NOBODY: Final = "nobody"
+NO_RECEIVER: Final = "nobody"
 
-_SOURCE: Final = "network.notifi."
+_TENANT_SOURCE_PREFIX: Final = "network.notifi."
 
 
-def request(message: Message) -> dict[str, str]:
+def request_headers(message: Message) -> dict[str, str]:
     """Return the HTTP headers that deliver a message; the body stays that of the message."""
     content_type = _content_type(message)
     headers = {"content-type": quote(content_type, safe=UNQUOTED + ' "')} if content_type else {}
     for name, value in message.headers.items():
-        attribute = _attribute(name)
+        attribute = _attribute_name(name)
         if attribute == _DATA_TYPE:
             continue
         if attribute:
-            headers[PREFIX + attribute] = quote(_text(value), safe=UNQUOTED)
+            headers[PREFIX + attribute] = quote(_to_string(value), safe=UNQUOTED)
         elif name.lower() in _FORWARDED:
-            headers[name.lower()] = quote(_text(value), safe=UNQUOTED)
+            headers[name.lower()] = quote(_to_string(value), safe=UNQUOTED)
     return headers
 
 
-def attributes(message: Message) -> dict[str, str]:
-    """Return the attributes of the event in a message; empty if it is no event."""
+def event_attributes(message: Message) -> dict[str, str]:
+    """Return the attributes of the event in a message. Empty if it is not an event."""
     if is_structured(_content_type(message)):
-        return inside(message.body)
-    found = {_attribute(name): _text(value) for name, value in message.headers.items()}
-    return {name: value for name, value in found.items() if name}
+        return structured_attributes(message.body)
+    by_attribute = {_attribute_name(name): _to_string(value) for name, value in message.headers.items()}
+    return {name: value for name, value in by_attribute.items() if name}
 
 
-def published(letter: Letter, now: datetime.datetime) -> Message:
+def to_amqp_message(letter: DeadLetter, now: datetime.datetime) -> Message:
     """Return the message to publish for an event that came over HTTP."""
-    beside = {} if letter.structured else dict(letter.attributes)
-    trace: dict[str, Any] = {name: beside.pop(name) for name in TRACE if name in beside}
+    binary_attributes = {} if letter.structured else dict(letter.attributes)
+    trace: dict[str, Any] = {name: binary_attributes.pop(name) for name in TRACE if name in binary_attributes}
     return Message(
         routing_key=letter.attributes["type"],
         message_id=None,
         content_type=letter.content_type or None,
-        headers={**{PREFIX + name: value for name, value in beside.items()}, **trace},
+        headers={**{PREFIX + name: value for name, value in binary_attributes.items()}, **trace},
         body=letter.body,
         timestamp=now,
     )
 
 
-def reply(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> Message | None:
-    """Return the message to publish for an HTTP response; None if it is no event.
+def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> Message | None:
+    """Return the message to publish for an HTTP response, or None if it is not an event.
 
     Header names are in lower case.
     """
@@ -113,19 +121,23 @@ def reply(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> Me
 
 def _content_type(message: Message) -> str:
     """Return the content type: the header's, which Knative's source reads, else that of the AMQP property."""
-    named = {_attribute(name) or name.lower(): _text(value) for name, value in message.headers.items()}
-    said = message.content_type or ""
-    if is_structured(said):
-        return said
-    return named.get("content-type") or named.get(_DATA_TYPE) or said
+    header_values = {
+        _attribute_name(name) or name.lower(): _to_string(value) for name, value in message.headers.items()
+    }
+    amqp_type = message.content_type or ""
+    if is_structured(amqp_type):
+        return amqp_type
+    return header_values.get("content-type") or header_values.get(_DATA_TYPE) or amqp_type
 
 
-def _attribute(name: str) -> str:
-    return next((name.removeprefix(prefix).lower() for prefix in PREFIXES if name.startswith(prefix)), "")
+def _attribute_name(name: str) -> str:
+    return next(
+        (name.removeprefix(prefix).lower() for prefix in ATTRIBUTE_PREFIXES if name.startswith(prefix)), ""
+    )
 
 
-def _text(value: Any) -> str:
-    """Return a value as text in the format of CloudEvents."""
+def _to_string(value: Any) -> str:
+    """Format a value as a CloudEvents string."""
     if isinstance(value, bool):
         return str(value).lower()
     if isinstance(value, bytes | bytearray):
@@ -138,24 +150,24 @@ def _text(value: Any) -> str:
 class Ingress:
     """Publishes events to a topic exchange, with their type as routing key. For one event loop."""
 
-    def __init__(self, link: Link, exchange: str, system: System = REAL) -> None:
+    def __init__(self, link: ReconnectingConnection, exchange: str, system: System = REAL) -> None:
         self._system = system
         self._link = link
         self._exchange = exchange
 
-    async def take(self, event: Letter) -> None:
+    async def publish(self, event: DeadLetter) -> None:
         """Return once the event is stored, or no queue accepts its type. Raises DependencyUnavailable."""
-        message = published(event, self._system.now())
+        message = to_amqp_message(event, self._system.now())
         key = message.routing_key.encode()[:255].decode(errors="ignore")
         try:
-            await self._link.publish(amqp(message), self._exchange, key, mandatory=False)
-        except FAILURES as error:
-            await self._link.drop()
+            await self._link.publish(to_pika_message(message), self._exchange, key, mandatory=False)
+        except AMQP_ERRORS as error:
+            await self._link.disconnect()
             raise DependencyUnavailable("RabbitMQ did not accept the event; resend it") from error
 
     async def close(self) -> None:
         """Close the connection."""
-        await self._link.drop()
+        await self._link.disconnect()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -171,46 +183,48 @@ class Destination:
 
 @dataclass(frozen=True, kw_only=True)
 class Routes:
-    """Routing table, in place of all Triggers of an environment.
+    """The routing table that replaces all Triggers of an environment.
 
-    The service gets the types that it accepts, and all events for functions that take them. A function gets
-    `parser.start` for its third party (source) and parser (subject).
+    The control plane receives the types that it accepts, and all custom events. A function receives
+    `parser.start` events for its tenant (source) and name (subject).
     """
 
     service_url: str
     service_types: frozenset[str] = frozenset()
-    """Event types for the service; empty: all."""
+    """Event types for the control plane. Empty means all."""
     foreign_events_url: str = ""
-    """URL of the service for events that functions take; empty: a path beside `service_url`."""
+    """URL of the control plane for custom events. If empty, it is derived from `service_url`."""
     service_timeout_seconds: float = 30.0
     function_url: str = ""
     """URL of functions, with `{name}` and `{namespace}` to be filled in; empty: functions get no events."""
     namespace: str = ""
     function_timeout_seconds: float = 330.0
-    """Longer than the longest call (300 s): a delivery that ends before its call is repeated while the call
-    still runs."""
+    """Longer than the longest invocation (300 s).
 
-    def of(self, attributes: Mapping[str, str]) -> list[Destination]:
-        """Return the receivers of an event; one without a type goes to the service, which refuses it."""
+    A delivery that times out first would be retried while the invocation still runs.
+    """
+
+    def destinations(self, attributes: Mapping[str, str]) -> list[Destination]:
+        """Return an event's receivers. An event without a type goes to the control plane to be rejected."""
         event_type = attributes.get("type", "")
-        found = []
+        targets = []
         if not event_type or not self.service_types or event_type in self.service_types:
-            found.append(self._service(self.service_url))
+            targets.append(self._service(self.service_url))
         if event_type not in ("", START_EVENT) and self.service_types:
-            beside = urljoin(self.service_url, FOREIGN_EVENTS_PATH)
-            found.append(self._service(self.foreign_events_url or beside))
+            default_url = urljoin(self.service_url, FOREIGN_EVENTS_PATH)
+            targets.append(self._service(self.foreign_events_url or default_url))
         function = self._function(attributes) if event_type == START_EVENT else None
-        return [*found, function] if function else found
+        return [*targets, function] if function else targets
 
     def _service(self, url: str) -> Destination:
         return Destination(receiver=SERVICE, url=url, timeout_seconds=self.service_timeout_seconds)
 
     def _function(self, attributes: Mapping[str, str]) -> Destination | None:
-        source, parser = attributes.get("source", ""), attributes.get("subject", "")
-        third_party = source.removeprefix(_SOURCE)
-        if not (self.function_url and parser and third_party) or third_party == source:
+        source, subject = attributes.get("source", ""), attributes.get("subject", "")
+        tenant = source.removeprefix(_TENANT_SOURCE_PREFIX)
+        if not (self.function_url and subject and tenant) or tenant == source:
             return None
-        name = function_name(third_party, parser)
+        name = function_name(tenant, subject)
         return Destination(
             receiver=FUNCTION,
             url=self.function_url.format(name=name, namespace=self.namespace),
@@ -218,16 +232,19 @@ class Routes:
         )
 
 
-LONGEST_WAIT_SECONDS: Final = 30.0
-_SPREAD: Final = 1.5
-"""Largest factor of a wait before a retry. Events that failed because another one ended their function's
-process would otherwise meet that one at every try."""
+MAX_BACKOFF_SECONDS: Final = 30.0
+_MAX_JITTER_FACTOR: Final = 1.5
+"""Maximum jitter factor of a retry delay.
+
+Without jitter, events that failed because another event crashed their function would meet that event on every
+retry.
+"""
 _UNREADABLE_KEY: Final = "dlq.unreadable"
 _UNSENDABLE: Final = 400
 """Status in the dead letter of an event that no receiver can get."""
 
 DELIVERED: Final = "delivered"
-DEAD: Final = "dead_lettered"
+DEAD_LETTERED: Final = "dead_lettered"
 DROPPED: Final = "dropped"
 """Accepted by its receiver; stored as a dead letter; without a receiver."""
 
@@ -245,7 +262,7 @@ class DispatcherConfig:
     reply_exchange: str = ""
     """Exchange for replies, with their type as routing key; empty: replies are dropped."""
     prefetch: int = 10
-    """Maximum number of events under way, including those that wait for a retry."""
+    """Maximum number of events in flight, including those that wait for a retry."""
     retries: int = 5
     """Maximum number of retries after the first delivery."""
     first_wait_seconds: float = 1.0
@@ -262,11 +279,11 @@ class SubscriberResponse(NamedTuple):
     body: bytes
 
 
-class Counts(Protocol):
+class DeliveryMetrics(Protocol):
     """Metrics of deliveries."""
 
     def count_delivery(self, receiver: str, outcome: str, seconds: float) -> None:
-        """Count a finished event: DELIVERED or DEAD; for NOBODY, DROPPED."""
+        """Count a finished event as DELIVERED, DEAD_LETTERED or, for NO_RECEIVER, DROPPED."""
 
     def count_retry(self, receiver: str) -> None:
         """Count a failed delivery that will be retried."""
@@ -276,44 +293,49 @@ class Dispatcher:
     """Delivers the events of one queue until it is stopped."""
 
     def __init__(
-        self, server: Server, letters: Letters, route: DispatcherConfig, counts: Counts, system: System = REAL
+        self,
+        server: Server,
+        letters: DeadLetterStore,
+        config: DispatcherConfig,
+        metrics: DeliveryMetrics,
+        system: System = REAL,
     ) -> None:
         self._system = system
         self._server = server
-        self._counts = counts
-        self._replies = Link(server)
-        self._letters = letters
-        self._route = route
-        self._http = urllib3.PoolManager(maxsize=route.prefetch, retries=False)
-        # The default pool has a thread for each CPU and four more: fewer than events under way.
-        self._threads = system.executor(route.prefetch, "delivery")
-        self._ending = asyncio.Event()
+        self._metrics = metrics
+        self._replies = ReconnectingConnection(server)
+        self._dead_letters = letters
+        self._config = config
+        self._http = urllib3.PoolManager(maxsize=config.prefetch, retries=False)
+        # The default pool has one thread per CPU plus four, which is fewer than the events in flight.
+        self._threads = system.executor(config.prefetch, "delivery")
+        self._stopping = asyncio.Event()
         self.consuming = False
         """Whether RabbitMQ sends events at the moment."""
-        self._under_way: set[asyncio.Task[None]] = set()
+        self._in_flight: set[asyncio.Task[None]] = set()
 
     @property
-    def under_way(self) -> int:
-        """Number of events under way."""
-        return len(self._under_way)
+    def in_flight(self) -> int:
+        """Number of events in flight."""
+        return len(self._in_flight)
 
-    def end(self) -> None:
-        """Take no more events; `run` returns once those under way have ended, or its grace period has."""
-        self._ending.set()
+    def stop(self) -> None:
+        """Stop consuming. `run` returns when the events in flight finish or the grace period ends."""
+        self._stopping.set()
 
     async def run(self, *, grace_seconds: float) -> None:
-        """Deliver events until `end` is called; connect again, with growing waits, after a disconnect."""
-        wait = self._route.first_wait_seconds
-        while not self._ending.is_set():
+        """Deliver events until `stop` is called. Reconnect with backoff after a disconnect."""
+        backoff = self._config.first_wait_seconds
+        while not self._stopping.is_set():
             try:
                 await self._serve(grace_seconds)
-                wait = self._route.first_wait_seconds
-            except FAILURES as error:
+                backoff = self._config.first_wait_seconds
+            except AMQP_ERRORS as error:
                 logger.warning("RabbitMQ is unreachable: %s", repr(error))
-                await self._pause(wait)
-                wait = min(2 * wait, LONGEST_WAIT_SECONDS)
-        await self._letters.close()
-        await self._replies.drop()
+                await self._pause(backoff)
+                backoff = min(2 * backoff, MAX_BACKOFF_SECONDS)
+        await self._dead_letters.close()
+        await self._replies.disconnect()
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     async def _serve(self, grace_seconds: float) -> None:
@@ -324,75 +346,75 @@ class Dispatcher:
             underlying = await channel.get_underlay_channel()
             # RabbitMQ may close the connection, close the channel (a delivery took too long), or cancel the
             # consumer (the queue was deleted). The later ones leave the earlier ones open.
-            for goodbyes in (connection.close_callbacks, channel.close_callbacks):
-                goodbyes.add(lambda *_: closed.set())
+            for callbacks in (connection.close_callbacks, channel.close_callbacks):
+                callbacks.add(lambda *_: closed.set())
             underlying.on_consumer_cancel_callbacks.add(lambda _: closed.set())
-            await channel.set_qos(prefetch_count=self._route.prefetch)
-            queue = await channel.get_queue(self._route.queue, ensure=True)
-            tag = await queue.consume(self._take)
-            logger.info("consuming events from %s", self._route.queue)
+            await channel.set_qos(prefetch_count=self._config.prefetch)
+            queue = await channel.get_queue(self._config.queue, ensure=True)
+            tag = await queue.consume(self._on_message)
+            logger.info("consuming events from %s", self._config.queue)
             self.consuming = True
-            waits = [asyncio.create_task(event.wait()) for event in (closed, self._ending)]
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            waiters = [asyncio.create_task(event.wait()) for event in (closed, self._stopping)]
+            await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
             self.consuming = False
-            for task in waits:
+            for task in waiters:
                 task.cancel()
             if closed.is_set():
                 await self._stop_deliveries(0)
-                logger.warning("RabbitMQ stopped delivering events from %s; reconnecting", self._route.queue)
+                logger.warning("RabbitMQ stopped delivering events from %s; reconnecting", self._config.queue)
                 return
             await queue.cancel(tag)
             await self._stop_deliveries(grace_seconds)
 
     async def _stop_deliveries(self, grace_seconds: float) -> None:
-        """Wait for deliveries to end. RabbitMQ repeats the others once the connection is closed."""
-        if self._under_way:
-            await asyncio.wait(self._under_way, timeout=grace_seconds)
-        for task in self._under_way:
+        """Wait for deliveries to finish. RabbitMQ redelivers the rest once the connection is closed."""
+        if self._in_flight:
+            await asyncio.wait(self._in_flight, timeout=grace_seconds)
+        for task in self._in_flight:
             task.cancel()
 
-    async def _take(self, incoming: AbstractIncomingMessage) -> None:
+    async def _on_message(self, incoming: AbstractIncomingMessage) -> None:
         task = asyncio.current_task()
         assert task is not None, "the client calls this in a task of its own"
-        self._under_way.add(task)
+        self._in_flight.add(task)
         try:
             await self._deliver(incoming, message_of(incoming))
-        except* FAILURES as errors:
+        except* AMQP_ERRORS as errors:
             logger.warning("event not acknowledged; it will be redelivered: %s", repr(errors.exceptions[0]))
         finally:
-            self._under_way.discard(task)
+            self._in_flight.discard(task)
 
     async def _deliver(self, incoming: AbstractIncomingMessage, message: Message) -> None:
-        destinations = self._route.routes.of(await self._read(message, attributes, message))
+        destinations = self._config.routes.destinations(await self._parse(message, event_attributes, message))
         if not destinations:
-            self._counts.count_delivery(NOBODY, DROPPED, 0.0)
+            self._metrics.count_delivery(NO_RECEIVER, DROPPED, 0.0)
         async with asyncio.TaskGroup() as group:
             for destination in destinations:
-                group.create_task(self._hand_over(message, destination))
+                group.create_task(self._deliver_to(message, destination))
         await incoming.ack()
 
-    async def _hand_over(self, message: Message, destination: Destination) -> None:
-        began = self._system.monotonic()
-        answer = await self._post_with_retries(message, destination)
-        if is_taken := 200 <= answer.status < 300:
-            await self._publish_reply(answer)
+    async def _deliver_to(self, message: Message, destination: Destination) -> None:
+        started = self._system.monotonic()
+        response = await self._post_with_retries(message, destination)
+        if is_accepted := 200 <= response.status < 300:
+            await self._publish_reply(response)
         else:
-            # Until the letter is stored the event stays unacknowledged.
-            letter = await self._letter(message, destination, answer)
-            await self._patiently(
-                lambda: self._letters.put(letter),
-                lambda why: logger.warning("failed to store a dead letter; will retry: %s", why),
+            # The event stays unacknowledged until the dead letter is stored.
+            letter = await self._to_dead_letter(message, destination, response)
+            await self._retry_while_unavailable(
+                lambda: self._dead_letters.put(letter),
+                lambda reason: logger.warning("failed to store a dead letter; will retry: %s", reason),
             )
-        outcome = DELIVERED if is_taken else DEAD
-        self._counts.count_delivery(destination.receiver, outcome, self._system.monotonic() - began)
+        outcome = DELIVERED if is_accepted else DEAD_LETTERED
+        self._metrics.count_delivery(destination.receiver, outcome, self._system.monotonic() - started)
 
     async def _post_with_retries(self, message: Message, destination: Destination) -> SubscriberResponse:
-        for wait in itertools.islice(self._waits(), self._route.retries):
-            answer = await self._attempt(message, destination)
-            if 200 <= answer.status < 300 or not is_worth_a_retry(answer.status):
-                return answer
-            self._counts.count_retry(destination.receiver)
-            await asyncio.sleep(wait * self._system.random.uniform(1, _SPREAD))
+        for delay in itertools.islice(self._backoff_delays(), self._config.retries):
+            response = await self._attempt(message, destination)
+            if 200 <= response.status < 300 or not is_retryable_status(response.status):
+                return response
+            self._metrics.count_retry(destination.receiver)
+            await asyncio.sleep(delay * self._system.random.uniform(1, _MAX_JITTER_FACTOR))
         return await self._attempt(message, destination)
 
     async def _attempt(self, message: Message, destination: Destination) -> SubscriberResponse:
@@ -401,11 +423,11 @@ class Dispatcher:
 
     def _post(self, message: Message, destination: Destination) -> SubscriberResponse:
         try:
-            answered = self._http.request(
+            response = self._http.request(
                 "POST",
                 destination.url,
                 body=message.body,
-                headers=request(message),
+                headers=request_headers(message),
                 timeout=destination.timeout_seconds,
                 redirect=False,
             )
@@ -415,66 +437,77 @@ class Dispatcher:
             return SubscriberResponse(
                 _UNSENDABLE, {}, f"cannot encode the event as an HTTP request: {error}".encode()
             )
-        headers = {name.lower(): value for name, value in answered.headers.items()}
-        return SubscriberResponse(answered.status, headers, answered.data)
+        headers = {name.lower(): value for name, value in response.headers.items()}
+        return SubscriberResponse(response.status, headers, response.data)
 
-    async def _publish_reply(self, answer: SubscriberResponse) -> None:
-        replied = (
-            reply(answer.headers, answer.body, self._system.now()) if self._route.reply_exchange else None
+    async def _publish_reply(self, response: SubscriberResponse) -> None:
+        message = (
+            reply_message(response.headers, response.body, self._system.now())
+            if self._config.reply_exchange
+            else None
         )
-        if replied is None:
+        if message is None:
             return
-        exchange, key = self._route.reply_exchange, replied.routing_key
-        for wait in self._waits():
+        exchange, key = self._config.reply_exchange, message.routing_key
+        for delay in self._backoff_delays():
             try:
-                await self._replies.publish(amqp(replied), exchange, key, mandatory=False)
+                await self._replies.publish(to_pika_message(message), exchange, key, mandatory=False)
                 return
-            except FAILURES as error:
+            except AMQP_ERRORS as error:
                 logger.warning("failed to publish a reply; will retry: %s", repr(error))
-                await self._replies.drop()
-                await asyncio.sleep(wait)
+                await self._replies.disconnect()
+                await asyncio.sleep(delay)
 
-    async def _letter(
-        self, message: Message, destination: Destination, answer: SubscriberResponse
+    async def _to_dead_letter(
+        self, message: Message, destination: Destination, response: SubscriberResponse
     ) -> Message:
-        told = explanations(answer.status, destination.url, answer.body)
+        error_attributes = failure_attributes(response.status, destination.url, response.body)
         try:
-            letter = await self._read(message, receive, [*request(message).items()], message.body)
+            letter = await self._parse(
+                message, parse_dead_letter, [*request_headers(message).items()], message.body
+            )
         except InvalidEvent:
-            why = {"x-death-reason": REJECTED, "x-original-routing-key": message.routing_key}
+            death_headers = {"x-death-reason": REJECTED, "x-original-routing-key": message.routing_key}
             headers = {name: value for name, value in message.headers.items() if not name.startswith("x-")}
             return dataclasses.replace(
-                message, routing_key=_UNREADABLE_KEY, headers={**headers, **why}, timestamp=self._system.now()
+                message,
+                routing_key=_UNREADABLE_KEY,
+                headers={**headers, **death_headers},
+                timestamp=self._system.now(),
             )
-        letter = with_failure(letter, told)
-        route = self._route
-        return keep(letter, retries=route.retries, most_replays=route.most_replays, now=self._system.now())
-
-    async def _read(self, message: Message, function: Callable[..., _T], *given: Any) -> _T:
-        """Return a function's result for a message, which may be long."""
-        read = partial(long_messages.run, len(message.body), function, *given)
-        return await self._patiently(
-            read, lambda why: logger.warning("failed to read an event; will retry: %s", why)
+        letter = with_failure(letter, error_attributes)
+        config = self._config
+        return to_stored_message(
+            letter, retries=config.retries, most_replays=config.most_replays, now=self._system.now()
         )
 
-    async def _patiently(self, do: Callable[[], Awaitable[_T]], tell: Callable[[str], None]) -> _T:
-        """Do something, again and again while a dependency is unavailable."""
-        for wait in self._waits():
+    async def _parse(self, message: Message, function: Callable[..., _T], *args: Any) -> _T:
+        """Run a function on a message, which may be large."""
+        read = partial(long_messages.run, len(message.body), function, *args)
+        return await self._retry_while_unavailable(
+            read, lambda reason: logger.warning("failed to read an event; will retry: %s", reason)
+        )
+
+    async def _retry_while_unavailable(
+        self, operation: Callable[[], Awaitable[_T]], on_error: Callable[[str], None]
+    ) -> _T:
+        """Run an operation, and retry it while a dependency is unavailable."""
+        for delay in self._backoff_delays():
             try:
-                return await do()
+                return await operation()
             except DependencyUnavailable as error:
-                tell(error.message)
-                await asyncio.sleep(wait)
+                on_error(error.message)
+                await asyncio.sleep(delay)
         raise AssertionError("unreachable: the retry delays are infinite")
 
-    def _waits(self) -> Iterator[float]:
-        """Yield the waits before further retries, without an end."""
-        wait = self._route.first_wait_seconds
+    def _backoff_delays(self) -> Iterator[float]:
+        """Yield retry delays indefinitely."""
+        delay = self._config.first_wait_seconds
         while True:
-            yield wait
-            wait = min(2 * wait, LONGEST_WAIT_SECONDS)
+            yield delay
+            delay = min(2 * delay, MAX_BACKOFF_SECONDS)
 
     async def _pause(self, seconds: float) -> None:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                await self._ending.wait()
+                await self._stopping.wait()

@@ -26,7 +26,7 @@ class PlatformError(Exception):
     """Seconds after which a retry makes sense; None: never."""
 
     def __init__(self, message: str, *, details: tuple[str, ...] = (), public: str | None = None) -> None:
-        """`public` is all that callers without the right to read are told; None: everything."""
+        """`public` is the message for callers without read permission. None means the full message."""
         super().__init__(message)
         self.message = message
         self.details = details
@@ -42,7 +42,7 @@ class InvalidEvent(PlatformError):
 
 
 class SourceNotFound(PlatformError):
-    """There is no code at the place that the event names."""
+    """There is no code at the location that the event names."""
 
     fault = Fault.SENDER
     status = 422  # not 404: a Trigger would deliver it again
@@ -50,7 +50,7 @@ class SourceNotFound(PlatformError):
 
 
 class RevisionNotFound(PlatformError):
-    """There is no such revision of a function, or its code is not kept."""
+    """The function has no such revision, or its code is no longer stored."""
 
     fault = Fault.SENDER
     status = 404
@@ -58,7 +58,7 @@ class RevisionNotFound(PlatformError):
 
 
 class FunctionUnknown(PlatformError):
-    """There is no function with the name in the call."""
+    """The invoked function does not exist."""
 
     fault = Fault.SENDER
     status = 404
@@ -66,7 +66,7 @@ class FunctionUnknown(PlatformError):
 
 
 class FunctionNotReady(PlatformError):
-    """The called function exists, but no working revision of it is rolled out."""
+    """The invoked function exists, but has no working revision."""
 
     fault = Fault.SENDER
     status = 409
@@ -75,13 +75,13 @@ class FunctionNotReady(PlatformError):
 
 
 class FunctionBroken(FunctionNotReady):
-    """The called function's revision does not start, and no other revision runs."""
+    """The invoked function's revision does not start, and no other revision runs."""
 
     retry_after = None
 
 
 class SourceDenied(PlatformError):
-    """The platform may not read the place that the event names."""
+    """The platform may not read the location that the event names."""
 
     fault = Fault.SENDER
     status = 403
@@ -104,8 +104,8 @@ class PlanOutdated(PlatformError):
     error_type = "plan_outdated"
 
 
-class CallUnderWay(PlatformError):
-    """The same signed call was sent before, and has no answer yet."""
+class InvocationInProgress(PlatformError):
+    """The same signed invocation was sent before and is still in progress."""
 
     fault = Fault.SENDER
     status = 409
@@ -122,15 +122,15 @@ class StackBusy(PlatformError):
 
 
 class ReplicaOutdated(PlatformError):
-    """A replica of an earlier release still runs, and would lose or not read what the event sets."""
+    """A replica of an earlier release is running, and would drop or misread the event's settings."""
 
     status = 503
     error_type = "system_error"
     retry_after = 5.0
 
 
-class OutOfTurn(PlatformError):
-    """Another event of this function and batch has to be sent again, and their order has to hold."""
+class OutOfOrder(PlatformError):
+    """An earlier event of this function in the batch must be resent first."""
 
     status = 409
     error_type = "conflict"
@@ -155,7 +155,7 @@ class DependencyUnavailable(PlatformError):
 
 
 class DeployFailed(PlatformError):
-    """The engine refused or failed the update; the stack's diagnostics are in `details`."""
+    """The engine rejected or failed the update. `details` has the stack's diagnostics."""
 
     status = 500
     error_type = "system_error"

@@ -1,11 +1,11 @@
-"""Runs functions with long input in other processes, so that they do not block this one.
+"""Runs functions with large input in other processes, so that they do not block this one.
 
-A thread is not enough: one call into C, such as decoding a long JSON text, blocks every thread of its
-process. Arguments and results are pickled, which is fast for text and slow for many small objects, so results
-should be short.
+A thread is not enough, because one call into C, such as decoding a large JSON document, blocks every thread
+of its process. Arguments and results are pickled, which is fast for strings and slow for many small objects,
+so results should be small.
 
-A process starts with the first input that needs it, which takes half a second longer. It uses 20 MB of
-memory, and up to 130 MB for the worst documents.
+A process starts with the first input that needs it, which adds half a second. It uses 20 MB of memory, and up
+to 130 MB for the worst documents.
 """
 
 import asyncio
@@ -30,19 +30,19 @@ LONG_BYTES: Final = 256 * 1024
 MAX_WAITING_BYTES: Final = 64 * 2**20
 """Maximum size of the input that waits for one process. An idle process accepts any size."""
 
-_FEW_COLLECTIONS: Final = 1_000_000
+_GC_THRESHOLD: Final = 1_000_000
 """New containers between two garbage collections. Decoded documents have no reference cycles."""
 
-_Given = ParamSpec("_Given")
+_Params = ParamSpec("_Given")
 _T = TypeVar("_T")
 
 
 def admit(size_bytes: int) -> None:
-    """Return if there is room for further input of this length. Raises Saturated.
+    """Raise Saturated if there is no capacity for more input of this size.
 
-    Callers check this before they begin. `run` and `wait_for` do not, so that begun work is finished.
+    Callers check this before they start. `run` and `run_blocking` do not, so that started work is finished.
     """
-    process = _for(size_bytes)
+    process = _process_for(size_bytes)
     if (
         size_bytes > SHORT_BYTES
         and process.waiting_bytes
@@ -52,30 +52,32 @@ def admit(size_bytes: int) -> None:
 
 
 async def run(
-    size_bytes: int, function: Callable[_Given, _T], *given: _Given.args, **named: _Given.kwargs
+    size_bytes: int, function: Callable[_Params, _T], *args: _Params.args, **kwargs: _Params.kwargs
 ) -> _T:
     """Call a function whose input has this length, and return its result. Its errors are raised here.
 
     It must be pure and importable by its name. Raises DependencyUnavailable if the process ends meanwhile.
     """
     if size_bytes <= SHORT_BYTES:
-        return function(*given, **named)
+        return function(*args, **kwargs)
     try:
-        return await asyncio.wrap_future(_for(size_bytes).submit(size_bytes, function, *given, **named))
+        return await asyncio.wrap_future(
+            _process_for(size_bytes).submit(size_bytes, function, *args, **kwargs)
+        )
     except BrokenProcessPool as error:
-        raise _lost() from error
+        raise _process_died_error() from error
 
 
-def wait_for(
-    size_bytes: int, function: Callable[_Given, _T], *given: _Given.args, **named: _Given.kwargs
+def run_blocking(
+    size_bytes: int, function: Callable[_Params, _T], *args: _Params.args, **kwargs: _Params.kwargs
 ) -> _T:
     """Call a function like `run`, but block the calling thread."""
     if size_bytes <= SHORT_BYTES:
-        return function(*given, **named)
+        return function(*args, **kwargs)
     try:
-        return _for(size_bytes).submit(size_bytes, function, *given, **named).result()
+        return _process_for(size_bytes).submit(size_bytes, function, *args, **kwargs).result()
     except BrokenProcessPool as error:
-        raise _lost() from error
+        raise _process_died_error() from error
 
 
 class _Process:
@@ -84,53 +86,53 @@ class _Process:
     def __init__(self) -> None:
         self._pool: ProcessPoolExecutor | None = None
         self._lock = REAL.lock()
-        # Not the same: a pool calls back while it holds a lock of its own that `submit` may be waiting for.
-        self._counting = REAL.lock()
+        # A separate lock, because a pool runs callbacks while holding a lock that `submit` may wait for.
+        self._count_lock = REAL.lock()
         self.waiting_bytes = 0
         """Size of the waiting input."""
 
     def submit(
-        self, size_bytes: int, function: Callable[_Given, _T], *given: _Given.args, **named: _Given.kwargs
+        self, size_bytes: int, function: Callable[_Params, _T], *args: _Params.args, **kwargs: _Params.kwargs
     ) -> Future[_T]:
         """Call a function after those that wait already."""
         with self._lock:
             try:
-                self._pool = self._pool or _started()
-                future = self._pool.submit(function, *given, **named)
+                self._pool = self._pool or _start_pool()
+                future = self._pool.submit(function, *args, **kwargs)
             except BrokenProcessPool:
-                self._pool = _started()
-                future = self._pool.submit(function, *given, **named)
+                self._pool = _start_pool()
+                future = self._pool.submit(function, *args, **kwargs)
         self._count(size_bytes)
         future.add_done_callback(lambda _: self._count(-size_bytes))
         return future
 
     def _count(self, size_bytes: int) -> None:
-        with self._counting:
+        with self._count_lock:
             self.waiting_bytes += size_bytes
 
 
-_middling: Final = _Process()
-_long: Final = _Process()
+_medium_process: Final = _Process()
+_large_process: Final = _Process()
 
 
-def _for(size_bytes: int) -> _Process:
-    return _long if size_bytes > LONG_BYTES else _middling
+def _process_for(size_bytes: int) -> _Process:
+    return _large_process if size_bytes > LONG_BYTES else _medium_process
 
 
-def _started() -> ProcessPoolExecutor:
+def _start_pool() -> ProcessPoolExecutor:
     # A fork would take over this process's threads' locks and all its memory.
-    return ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), _begin)
+    return ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), _initialize_worker)
 
 
-def _begin() -> None:
+def _initialize_worker() -> None:
     """Prepare the process. Only its parent ends it: it ignores signals, which a terminal sends to both."""
     for ignored in (signal.SIGINT, signal.SIGTERM):
         signal.signal(ignored, signal.SIG_IGN)
-    REAL.spawn(_end_with_parent, "parent")
-    gc.set_threshold(_FEW_COLLECTIONS)
+    REAL.spawn(_exit_with_parent, "parent")
+    gc.set_threshold(_GC_THRESHOLD)
 
 
-def _end_with_parent() -> None:
+def _exit_with_parent() -> None:
     """End if the parent was killed. The pool would wait for its queue forever."""
     parent = multiprocessing.parent_process()
     assert parent is not None, "this function must run in a child process"
@@ -138,5 +140,5 @@ def _end_with_parent() -> None:
     os._exit(0)
 
 
-def _lost() -> DependencyUnavailable:
+def _process_died_error() -> DependencyUnavailable:
     return DependencyUnavailable("the process that parses large messages exited; resend the message")

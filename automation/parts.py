@@ -1,6 +1,6 @@
-"""The parts with which everything is done: a client for each outside system, and what is known through them.
+"""The dependencies of the automation: a client for each external system, and the stores built on them.
 
-A process has one `Parts`, which `assembly` makes.
+A process has one `Dependencies`, which `assembly` creates.
 """
 
 import datetime
@@ -11,14 +11,14 @@ from typing import Final, Protocol
 from automation.approval_gates import ApprovalGates
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.history import BuildRecorder, UpdateObserver
-from automation.builds.kept_code import KeptCode
+from automation.builds.kept_code import RevisionCodeStore
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader, BuildSlots
 from automation.calls.calls import FunctionClient
-from automation.calls.foreign_events import DeadLetters
-from automation.calls.jobs import RunCluster
+from automation.calls.foreign_events import DeadLetterSink
+from automation.calls.jobs import JobCluster
 from automation.calls.messages import SchedulerCallbacks
-from automation.calls.statistics import CallHistory
+from automation.calls.statistics import StatisticsSource
 from automation.calls.subscribers import SubscriptionSource
 from automation.compat.replicas import ReplicaLister
 from automation.durable.journal import OpenRuns
@@ -28,23 +28,23 @@ from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
 from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import EventSink, Outbox
-from automation.pending_plans import PendingPlans
-from automation.periodic_tasks import ScanCursor
+from automation.pending_plans import PendingPlanIndex
+from automation.periodic_tasks import TaskCursor
 from automation.ports import (
-    OFF,
+    NULL_TRACER,
     BuildObserver,
     DeploymentEngine,
-    Destination,
+    ImageRegistry,
     LiveLogs,
-    Objects,
+    ObjectStore,
     SourceStore,
     Topology,
     Tracer,
 )
 from automation.provenance import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
-from automation.rollout_watcher import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
-from automation.runs.calls import KeptCalls
+from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
+from automation.runs.calls import InvocationHistory
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings
 from state_storage.system import REAL, System
@@ -58,8 +58,8 @@ def utc_now() -> datetime.datetime:
     return REAL.now()
 
 
-class Closed(Protocol):
-    """A part that has connections."""
+class Closeable(Protocol):
+    """A dependency that has connections."""
 
     def close(self) -> None:
         """Close them."""
@@ -70,54 +70,54 @@ class ServingReader(ServiceObserver, AddressReader, ReplicaLister, Protocol):
 
 
 @dataclass(kw_only=True)
-class Parts:
-    """Clients of outside systems, and what this process keeps in memory of them."""
+class Dependencies:
+    """Clients of external systems, and the caches and stores that this process builds on them."""
 
     settings: AutomationSettings
     wrappers: Wrappers
     clock: Callable[[], datetime.datetime] = utc_now
     """Returns the current time, with a time zone. The default is replaced by `system.now`."""
-    tracer: Tracer = OFF
+    tracer: Tracer = NULL_TRACER
 
     stacks: DeploymentEngine
     store: SourceStore
     """Code and build contexts."""
-    objects: Objects
-    """All else that is kept in buckets."""
-    images: Destination
+    objects: ObjectStore
+    """Everything else that is stored in buckets."""
+    images: ImageRegistry
     builds: BuildObserver
     build_logs: LiveLogs
     services: ServingReader
     pod_logs: PodLogs
-    jobs: RunCluster
-    """Jobs of runs and of trials."""
-    turns: Callable[[str], ScanCursor]
-    """Makes what tells how far all replicas are with a background task; see `turn`."""
+    jobs: JobCluster
+    """Jobs of runs and replay tests."""
+    turns: Callable[[str], TaskCursor]
+    """Creates the cursor that replicas share for a background task. See `task_cursor`."""
     subscriptions: SubscriptionSource
     """Functions' `on:`."""
     functions: FunctionClient
     broker: EventSink
 
-    # What an environment may lack.
+    # Optional dependencies.
     outbox: Outbox | None = None
     """None: no events are sent."""
     scheduler: SchedulerCallbacks | None = None
-    dead_letters: DeadLetters | None = None
-    """Takes events that functions cannot get."""
+    dead_letters: DeadLetterSink | None = None
+    """Stores events that cannot be delivered to functions."""
     topology: Topology | None = None
     """What RabbitMQ's operator declares."""
-    call_counts: CallCounts | None = None
-    """Counts of failed calls, by revision."""
-    calls: CallHistory | None = None
+    call_counts: InvocationMetrics | None = None
+    """Counts of failed invocations, by revision."""
+    calls: StatisticsSource | None = None
     collected_logs: CollectedLogs | None = None
-    """Logs of functions' pods that others collect; None: their lines are kept here."""
+    """Function logs that another system collects. None means that the control plane stores them."""
     system: System = REAL
     """Clocks, sleep, threads and locks."""
     not_durable: Callable[[], str] = lambda: ""
-    """Returns why the storage can hold no journals of durable runs; empty: it can."""
+    """Returns why the storage cannot hold durable run journals, or an empty string."""
 
     def __post_init__(self) -> None:
-        """Make what is kept in memory."""
+        """Create the caches and stores."""
         if self.clock is utc_now:
             self.clock = self.system.now
         settings, clock, objects, system = self.settings, self.clock, self.objects, self.system
@@ -125,40 +125,55 @@ class Parts:
         self.build_queue = BuildQueueReader(self.builds, settings.build_limits, clock)
         self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)
         self.built_images = BuiltImages(objects)
-        self.directory = FunctionList(self.stacks, clock, system)
-        self.plans = PendingPlans(objects, self.stacks, clock, system)
+        self.function_list = FunctionList(self.stacks, clock, system)
+        self.plans = PendingPlanIndex(objects, self.stacks, clock, system)
         self.gates = ApprovalGates(settings.gates, self.plans)
-        self.kept_code = KeptCode(self.store, settings)
+        self.revision_code = RevisionCodeStore(self.store, settings)
         self.open_runs = OpenRuns(objects, system)
         self.runs = RunStore(objects, clock, system)
-        self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock, system)
+        self.invocation_history = InvocationHistory(
+            objects, self.pod_logs, self.runs, self.state, settings, clock, system
+        )
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, system)
-        self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
+        self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.addresses = PublicAddresses(self.services, system)
-        self._turns: list[ScanCursor] = []
+        self._cursors: list[TaskCursor] = []
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock, system),
             ProvenanceRecorder(self.archive, self.build_logs, settings, system),
-            self.kept_code,
-            self.kept_calls,
+            self.revision_code,
+            self.invocation_history,
             self.built_images,
             self.gates,
         )
-        """Those who keep something of each update."""
+        """Observers that record something about each update."""
 
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
         return records.read(self.stacks, function).state
 
-    def turn(self, task: str) -> ScanCursor:
-        """Return how far all replicas are with the task of this name, and which of them does it."""
-        self._turns.append(self.turns(task))
-        return self._turns[-1]
+    def task_cursor(self, task: str) -> TaskCursor:
+        """Create the cursor with which replicas share a task's position and ownership."""
+        self._cursors.append(self.turns(task))
+        return self._cursors[-1]
 
     def close(self) -> None:
-        """Close all connections. The parts cannot be used afterwards."""
+        """Close all connections. The dependencies cannot be used afterwards."""
         self.stacks.close(STACKS_GRACE_SECONDS)
-        found: list[Closed | None] = [self.store, self.archive, self.images, self.builds, self.build_logs]
-        found += [self.services, self.jobs, self.topology, self.collected_logs, self.call_counts, self.calls]
-        for part in filter(None, (*found, self.dead_letters, *self._turns)):
-            part.close()
+        clients: list[Closeable | None] = [
+            self.store,
+            self.archive,
+            self.images,
+            self.builds,
+            self.build_logs,
+        ]
+        clients += [
+            self.services,
+            self.jobs,
+            self.topology,
+            self.collected_logs,
+            self.call_counts,
+            self.calls,
+        ]
+        for client in filter(None, (*clients, self.dead_letters, *self._cursors)):
+            client.close()

@@ -1,8 +1,8 @@
-"""Lists pending plans of all functions without reading every function's record.
+"""An index of the plans that are pending approval, so that listing them reads few records.
 
-Each plan has an empty object in the bucket, and the object's name begins with the time of expiry. So lists
-are sorted by that time and skip expired plans. The name also identifies the function, whose record decides
-whether the plan is still pending. The next sweep writes objects that are missing.
+Each plan has an empty object in the bucket, whose name begins with its expiry time. Lists are therefore
+sorted by expiry and skip expired plans. The name also identifies the function, whose record decides whether
+the plan is still pending. The next sweep writes any missing objects.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ from automation.functions.approvals import REJECTED
 from automation.functions.plans import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
-from automation.ports import DeploymentEngine, Objects
+from automation.ports import DeploymentEngine, ObjectStore
 from state_storage.system import REAL, System
 
 DEFAULT_LIMIT: Final = function_list.DEFAULT_LIMIT
@@ -32,10 +32,10 @@ MAX_LIMIT: Final = function_list.MAX_LIMIT
 FOLDER: Final = "builds/plans/"
 """Folder of the plans' objects, below that of builds: the bucket's lifecycle deletes both after some days."""
 
-EVENTS: Final = "builds/parked-events/"
+EVENTS_FOLDER: Final = "builds/parked-events/"
 """Folder of the pending plans' events, unchanged, by plan id. The lifecycle deletes them, too."""
 
-PLACE: Final = Syntax(
+PAGE_TOKEN: Final = Syntax(
     "the `continue` token of the previous page",
     lambda text: re.fullmatch(r"\d{8}T\d{6}Z(/[A-Za-z0-9._-]{1,63}){3}", text, re.ASCII) is not None,
 )
@@ -45,11 +45,11 @@ _LOG: Final = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class Query:
-    """Selects plans; an empty text stands for any."""
+    """Selects plans. An empty string matches any value."""
 
     third_party_id: str = ""
     plan_id: str = ""
-    """A plan's id, or the beginning of it."""
+    """A plan's ID or a prefix of it."""
     limit: int = DEFAULT_LIMIT
     after: str = ""
     """The `Page.after` of the page before; empty: from the beginning."""
@@ -65,20 +65,20 @@ class Page:
     """Start of the next page; empty: no further page."""
 
 
-class _Noted(NamedTuple):
-    """A plan's object: its name below FOLDER, and what that says."""
+class _IndexEntry(NamedTuple):
+    """A plan's object: its name below FOLDER, and the fields in that name."""
 
     name: str
     function: FunctionId
     plan_id: str
 
 
-class PendingPlans:
+class PendingPlanIndex:
     """Maintains and reads the list of pending plans. Thread-safe."""
 
     def __init__(
         self,
-        objects: Objects,
+        objects: ObjectStore,
         engine: DeploymentEngine,
         clock: Callable[[], datetime.datetime],
         system: System = REAL,
@@ -88,92 +88,95 @@ class PendingPlans:
         self._engine = engine
         self._clock = clock
 
-    def note(self, function: FunctionId, parked: PendingApproval) -> None:
-        """Add a recorded plan to the list, once or again. Raises nothing."""
+    def add(self, function: FunctionId, pending: PendingApproval) -> None:
+        """Add a recorded plan to the index. Idempotent, and raises nothing."""
         try:
-            self._objects.put(FOLDER + _name(function, parked), b"", "application/octet-stream")
+            self._objects.put(FOLDER + _object_name(function, pending), b"", "application/octet-stream")
         except PlatformError as error:
-            extra = {"kl_function": str(function), "kl_plan_id": parked.plan_id, "kl_error": error.message}
+            extra = {"kl_function": str(function), "kl_plan_id": pending.plan_id, "kl_error": error.message}
             _LOG.warning("failed to index a pending plan", extra=extra)
 
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable."""
         now = self._clock()
-        listed = self._noted(max(query.after, _moment(now)))
-        wanted = (
-            one
-            for one in listed
-            if query.third_party_id in ("", one.function.third_party_id)
-            and one.plan_id.startswith(query.plan_id)
+        all_entries = self._entries(max(query.after, _sortable_time(now)))
+        matching = (
+            entry
+            for entry in all_entries
+            if query.third_party_id in ("", entry.function.third_party_id)
+            and entry.plan_id.startswith(query.plan_id)
         )
-        noted = list(islice(wanted, function_list.MAX_READ + 1))
-        stacks = [one.function.stack for one in noted[: function_list.MAX_READ]]
-        found, read = list[dict[str, Any]](), 0
-        for state in function_list.states(self._engine, stacks, query.limit, self._system):
-            if state and (shown := _shown(noted[read], state, now)):
-                found.append(shown)
-            read += 1
-            if len(found) == query.limit:
+        entries = list(islice(matching, function_list.MAX_READ + 1))
+        stacks = [entry.function.stack for entry in entries[: function_list.MAX_READ]]
+        plans, examined = list[dict[str, Any]](), 0
+        for state in function_list.read_states(self._engine, stacks, query.limit, self._system):
+            if state and (plan := _list_item(entries[examined], state, now)):
+                plans.append(plan)
+            examined += 1
+            if len(plans) == query.limit:
                 break
-        return Page(plans=tuple(found), after=noted[read - 1].name if read < len(noted) else "")
+        return Page(plans=tuple(plans), after=entries[examined - 1].name if examined < len(entries) else "")
 
     def function_of(self, plan_id: str) -> FunctionId | None:
         """Return the function of a pending plan; None if there is none. Raises DependencyUnavailable."""
-        noted = self._noted(_moment(self._clock()))
-        return next((one.function for one in noted if one.plan_id == plan_id), None)
+        entries = self._entries(_sortable_time(self._clock()))
+        return next((entry.function for entry in entries if entry.plan_id == plan_id), None)
 
-    def end_of(self, plan_id: str) -> str:
-        """Return why a plan was not carried out, in words; empty: not known. Raises DependencyUnavailable."""
+    def end_reason(self, plan_id: str) -> str:
+        """Describe why a plan was not applied, or return "" if unknown. Raises DependencyUnavailable."""
         function = self.function_of(plan_id)
-        for one in reversed(records.read(self._engine, function).state.handled) if function else ():
-            if (one.fields.get("plan_id"), one.status) == (plan_id, SUPERSEDED):
+        for handled in reversed(records.read(self._engine, function).state.handled) if function else ():
+            if (handled.fields.get("plan_id"), handled.status) == (plan_id, SUPERSEDED):
                 return f"this change to {function} was superseded by a later one; resubmit it"
-            if (one.fields.get("plan_id"), one.status) == (plan_id, REJECTED):
-                why = f": {one.reason}" if one.reason else ""
-                return f"{one.fields.get('rejected_by', 'someone')} rejected this change to {function}{why}"
+            if (handled.fields.get("plan_id"), handled.status) == (plan_id, REJECTED):
+                reason = f": {handled.reason}" if handled.reason else ""
+                return f"{handled.fields.get('rejected_by', 'someone')} rejected this change to {function}{reason}"
         return ""
 
-    def keep_event(self, plan_id: str, message: bytes) -> None:
+    def store_event(self, plan_id: str, message: bytes) -> None:
         """Store a plan's event, to be sent again on approval. Raises DependencyUnavailable."""
-        self._objects.put(EVENTS + plan_id, message, "application/json")
+        self._objects.put(EVENTS_FOLDER + plan_id, message, "application/json")
 
-    def event_of(self, plan_id: str) -> bytes | None:
+    def read_event(self, plan_id: str) -> bytes | None:
         """Return a plan's stored event; None if there is none. Raises DependencyUnavailable."""
-        return self._objects.get(EVENTS + plan_id) or None
+        return self._objects.get(EVENTS_FOLDER + plan_id) or None
 
-    def forget_event(self, plan_id: str) -> None:
+    def erase_event(self, plan_id: str) -> None:
         """Erase the event of a decided plan, because it may contain secrets. Raises nothing."""
         with contextlib.suppress(PlatformError):  # the bucket's lifecycle deletes it later
-            self._objects.put(EVENTS + plan_id, b"", "application/json")
+            self._objects.put(EVENTS_FOLDER + plan_id, b"", "application/json")
 
     def expired(self, since: datetime.datetime, until: datetime.datetime) -> list[FunctionId]:
         """Return the functions of plans that expired between two times. Raises DependencyUnavailable."""
-        end = _moment(until)
-        return [one.function for one in takewhile(lambda one: one.name < end, self._noted(_moment(since)))]
+        end = _sortable_time(until)
+        return [
+            entry.function
+            for entry in takewhile(lambda entry: entry.name < end, self._entries(_sortable_time(since)))
+        ]
 
-    def _noted(self, after: str) -> Iterator[_Noted]:
+    def _entries(self, after: str) -> Iterator[_IndexEntry]:
         for key in self._objects.keys(FOLDER, FOLDER + after):
             name = key.removeprefix(FOLDER)
-            _, third_party, parser, plan_id = name.split("/")
-            yield _Noted(name, FunctionId(third_party, parser), plan_id)
+            _, tenant, function_name, plan_id = name.split("/")
+            yield _IndexEntry(name, FunctionId(tenant, function_name), plan_id)
 
 
-def _shown(noted: _Noted, state: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
+def _list_item(entry: _IndexEntry, state: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
     """Return the fields of a plan in a list; None if it is no longer pending."""
-    parked = approvals.with_expiry(state, now).parked
-    # A plan that was parked twice has two objects; only the one with the later expiry counts.
-    if parked is None or _name(state.function, parked) != noted.name:
+    pending = approvals.with_expiry(state, now).parked
+    # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
+    if pending is None or _object_name(state.function, pending) != entry.name:
         return None
     ids = {"third_party_id": state.function.third_party_id, "parser_id": state.function.parser_id}
-    return {**ids, **parked.as_json()}
+    return {**ids, **pending.as_json()}
 
 
-def _name(function: FunctionId, parked: PendingApproval) -> str:
+def _object_name(function: FunctionId, pending: PendingApproval) -> str:
     """Return the name of a plan's object, below FOLDER."""
-    ids = (function.third_party_id, function.parser_id, parked.plan_id)
-    return "/".join((_moment(parked.expires_at), *ids))
+    ids = (function.third_party_id, function.parser_id, pending.plan_id)
+    return "/".join((_sortable_time(pending.expires_at), *ids))
 
 
-def _moment(time: datetime.datetime) -> str:
+def _sortable_time(time: datetime.datetime) -> str:
     """Return a time as text that sorts by time."""
     return f"{time.astimezone(datetime.UTC):%Y%m%dT%H%M%SZ}"

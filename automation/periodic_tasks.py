@@ -15,23 +15,23 @@ from automation.errors import PlatformError
 from automation.functions.record import UnreadableRecord
 from state_storage.system import REAL, System
 
-TOGETHER_SECONDS: Final = 0.1
+DEBOUNCE_SECONDS: Final = 0.1
 ROLLOUTS: Final = "rollouts"
 BUILDS: Final = "turns"
 LOGS: Final = "logs"
 RUNS: Final = "runs"
 SCANS: Final = "scans"
 TRIALS: Final = "trials"
-"""Names of tasks, of which an event may trigger some."""
+"""Names of the tasks that events can trigger."""
 
-Ended = Callable[[], bool]
+ShouldStop = Callable[[], bool]
 """Returns whether a task should stop."""
 
 FAILING_RUNS: Final = 3
 FAILING_AFTER: Final = datetime.timedelta(minutes=1)
-"""A task keeps failing once it has failed so many runs in a row, for at least so long."""
+"""A task counts as failing after this many consecutive failed runs over at least this time."""
 
-_ERROR_CHARACTERS: Final = 300
+_MAX_ERROR_CHARACTERS: Final = 300
 _LOG: Final = logging.getLogger(__name__)
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
@@ -78,7 +78,7 @@ class PeriodicTask:
     """A periodic task that runs in a worker thread."""
 
     name: str
-    run_once: Callable[[Ended], int]
+    run_once: Callable[[ShouldStop], int]
     seconds: float
     pace: Callable[[], float | None] = lambda: None
     """Returns a shorter interval in seconds for the next run; None: the usual one."""
@@ -86,32 +86,33 @@ class PeriodicTask:
     """Set to run the task now."""
     health: TaskHealth = field(default_factory=TaskHealth)
 
-    async def run(self, ended: Ended, system: System = REAL) -> None:
-        """Run the task periodically until cancelled; a failed run is logged.
+    async def run(self, should_stop: ShouldStop, system: System = REAL) -> None:
+        """Run the task periodically until cancelled. A failed run is logged.
 
-        It has a thread of its own: one that waits for a slow server holds up neither the others nor `/ready`.
+        Each task has its own thread, so one that waits for a slow server blocks neither the others nor
+        `/ready`.
         """
         thread = system.executor(1, self.name)
         try:
-            await self._run(thread, ended, system)
-        finally:  # what runs there at the end is not waited for
+            await self._run(thread, should_stop, system)
+        finally:  # do not wait for a run in progress
             thread.shutdown(wait=False, cancel_futures=True)
 
-    async def _run(self, thread: Executor, ended: Ended, system: System) -> None:
+    async def _run(self, thread: Executor, should_stop: ShouldStop, system: System) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            await loop.run_in_executor(thread, copy_context().run, self._run_and_record, ended, system)
+            await loop.run_in_executor(thread, copy_context().run, self._run_and_record, should_stop, system)
             # Events within 0.1 seconds trigger one run.
-            await asyncio.sleep(min(self.seconds, TOGETHER_SECONDS))
+            await asyncio.sleep(min(self.seconds, DEBOUNCE_SECONDS))
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self.triggered.wait(), self.pace() or self.seconds)
             self.triggered.clear()
 
-    def _run_and_record(self, ended: Ended, system: System) -> None:
+    def _run_and_record(self, should_stop: ShouldStop, system: System) -> None:
         errors = list[str]()
         _run_errors.set(errors)
         try:
-            count = self.run_once(ended)
+            count = self.run_once(should_stop)
             _LOG.debug("background task finished", extra={"kl_rounds": self.name, "kl_count": count})
         except PlatformError as error:
             _LOG.warning("background task failed", extra={"kl_rounds": self.name, "kl_error": error.message})
@@ -126,112 +127,112 @@ class PeriodicTask:
 class PeriodicTasks:
     """All periodic tasks of a process."""
 
-    def __init__(self, rounds: Iterable[PeriodicTask] = (), system: System = REAL) -> None:
+    def __init__(self, tasks: Iterable[PeriodicTask] = (), system: System = REAL) -> None:
         self._system = system
-        self.rounds = tuple(rounds)
-        self._tasks: list[asyncio.Task[None]] = []
+        self.tasks = tuple(tasks)
+        self._running: list[asyncio.Task[None]] = []
         self._closing = system.event()
 
-    def begin(self) -> None:
-        """Start the tasks, unless they run."""
-        if not self._tasks:
+    def start(self) -> None:
+        """Start the tasks, unless they are already running."""
+        if not self._running:
             loop = asyncio.get_running_loop()
-            self._tasks = [
-                loop.create_task(one.run(self._closing.is_set, self._system)) for one in self.rounds
+            self._running = [
+                loop.create_task(task.run(self._closing.is_set, self._system)) for task in self.tasks
             ]
 
     def trigger(self, name: str) -> None:
         """Run the task of this name now, if there is one."""
-        for one in self.rounds:
-            if one.name == name:
-                one.triggered.set()
+        for task in self.tasks:
+            if task.name == name:
+                task.triggered.set()
 
     def trigger_from_thread(self, name: str) -> None:
         """Do the same from another thread than the event loop's."""
-        for task in self._tasks[:1]:
+        for task in self._running[:1]:
             task.get_loop().call_soon_threadsafe(self.trigger, name)
 
     def failures(self) -> list[TaskFailure]:
         """Return the tasks of this process that keep failing."""
-        return [failure for one in self.rounds if (failure := one.health.failure)]
+        return [failure for task in self.tasks if (failure := task.health.failure)]
 
     async def close(self) -> None:
         """Stop the tasks; a run in progress ends after its current step."""
         self._closing.set()  # a thread cannot be cancelled, and the process waits for its threads
-        for task in self._tasks:
+        for task in self._running:
             task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await task
 
 
-# Which replica does a background task, and how far all of them are with it.
+# Which replica runs a background task, and how far the task has progressed.
 #
-# Both are in one versioned Kubernetes object for each task. A replica changes it before it does anything, so
-# that no two replicas do the same.
+# Both are stored in one versioned Kubernetes object per task. A replica updates it before it does any work,
+# so that no two replicas do the same work.
 
 
 @dataclass(frozen=True, kw_only=True)
-class Place:
+class Position:
     """Position of a task."""
 
     last: str = ""
-    """The last stack that was looked at, or the name of the replica that does the task."""
+    """The last stack that was checked, or the name of the replica that holds the task."""
     at: datetime.datetime | None = None
-    """Time until which the rate is used up, or the replica has its turn; None: nobody has begun."""
+    """When the rate limit or the replica's lease expires. None if the task has not started."""
     version: str = ""
     """Version of the stored object; empty: there is none."""
 
 
-class ScanCursor(Protocol):
+class TaskCursor(Protocol):
     """Stores the position of a task for all replicas.
 
     Every method but `close` raises DependencyUnavailable.
     """
 
-    def place(self) -> Place:
+    def position(self) -> Position:
         """Return the current position."""
 
-    def move(self, place: Place) -> bool:
+    def advance(self, place: Position) -> bool:
         """Store the position; return False, and store nothing, if another replica has changed it."""
 
     def close(self) -> None:
         """Close all connections."""
 
 
-class ReplicaTurn:
-    """Has one replica at a time do a task. Another one goes on once it has been silent for `length`."""
+class TaskLease:
+    """Lets one replica at a time run a task. Another takes over if the lease is not renewed."""
 
     def __init__(
         self,
-        cursor: ScanCursor,
+        cursor: TaskCursor,
         now: Callable[[], datetime.datetime],
-        length: datetime.timedelta,
+        duration: datetime.timedelta,
         system: System = REAL,
     ) -> None:
         self._cursor = cursor
         self._now = now
-        self._length = length
+        self._duration = duration
         self._name = str(system.uuid())
 
-    def is_ours(self) -> bool:
-        """Take or keep the turn, and return whether this replica has it. Raises DependencyUnavailable."""
-        place, now = self._cursor.place(), self._now()
-        if place.last != self._name and place.at and place.at > now:
+    def try_acquire(self) -> bool:
+        """Acquire or renew the lease, and return whether that succeeded. Raises DependencyUnavailable."""
+        position, now = self._cursor.position(), self._now()
+        if position.last != self._name and position.at and position.at > now:
             return False
-        return self._cursor.move(replace(place, last=self._name, at=now + self._length))
+        return self._cursor.advance(replace(position, last=self._name, at=now + self._duration))
 
 
-# Keeps what goes wrong with one object of a round from the others.
+# Isolates an error with one object from the other objects of a run.
 
 
 class Isolated:
-    """Logs an error with one object instead of raising it: the round goes on, and the next one tries again.
+    """Logs and suppresses an error with one object, so that the run continues and the next one retries.
 
-    The error makes the current run of a periodic task count as failed. `about` are the log line's fields.
+    The error makes the current run of a periodic task count as failed. The keyword arguments are log fields.
     """
 
-    def __init__(self, message: str, **about: str) -> None:
-        self._message, self._about = message, about
+    def __init__(self, message: str, **log_fields: str) -> None:
+        self._message, self._log_fields = message, log_fields
 
     def __enter__(self) -> None:
         pass
@@ -239,12 +240,12 @@ class Isolated:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool:
-        if isinstance(error, PlatformError | UnreadableRecord):  # their text says everything
-            _LOG.warning(self._message, extra={**self._about, "kl_error": str(error)})
-        elif isinstance(error, Exception):  # an object that nobody foresaw, or a defect
-            _LOG.error(self._message, extra={**self._about, "kl_error": str(error)}, exc_info=error)
+        if isinstance(error, PlatformError | UnreadableRecord):  # their message is sufficient
+            _LOG.warning(self._message, extra={**self._log_fields, "kl_error": str(error)})
+        elif isinstance(error, Exception):  # an unexpected object, or a bug
+            _LOG.error(self._message, extra={**self._log_fields, "kl_error": str(error)}, exc_info=error)
         if isinstance(error, Exception) and (errors := _run_errors.get(None)) is not None:
-            errors.append(_summarize(error, self._message, *self._about.values()))
+            errors.append(_summarize(error, self._message, *self._log_fields.values()))
         return error is None or isinstance(error, Exception)
 
 
@@ -257,4 +258,4 @@ def map_in_context(pool: Executor, work: Callable[[_Item], _Result], items: Iter
 def _summarize(error: Exception, *context: str) -> str:
     """Return an error for any reader. The text of an unexpected error may quote a tenant's data."""
     text = str(error) if isinstance(error, PlatformError) else type(error).__name__
-    return ": ".join((*context, text))[:_ERROR_CHARACTERS]
+    return ": ".join((*context, text))[:_MAX_ERROR_CHARACTERS]

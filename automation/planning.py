@@ -1,6 +1,6 @@
-"""Plans: what an event would change up to the end of its build, and whether somebody has to agree before.
+"""Computes what an event would change up to the end of its build, and applies the approval gates.
 
-An event whose plan trips a gate waits for approval. The same event with the id of that plan approves it.
+An event whose plan trips a gate waits for approval. The same event with that plan's ID approves it.
 """
 
 import datetime
@@ -14,8 +14,8 @@ from typing import IO, Final
 
 import textfiles
 from automation.builds import kept_code
-from automation.builds.preparation import Prepared
-from automation.calls.jobs import most_at_once
+from automation.builds.preparation import PreparedContext
+from automation.calls.jobs import max_concurrent_jobs
 from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
 from automation.events.model import (
     BuildComplete,
@@ -30,9 +30,9 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.functions import access, approvals, replies, rollouts
-from automation.functions.approvals import EXPIRED, REJECTED, Ending
-from automation.functions.description import rollout
-from automation.functions.plan_summary import Line, is_upgrade_only, summary
+from automation.functions.approvals import EXPIRED, REJECTED, ApprovalOutcome
+from automation.functions.description import describe_rollout
+from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
 from automation.functions.plans import (
     CHANGED,
     NEW,
@@ -41,77 +41,79 @@ from automation.functions.plans import (
     Demand,
     FileChange,
     PendingApproval,
+    Permission,
     Plan,
-    Right,
     Step,
-    demand,
+    service_demand,
 )
-from automation.functions.program import function_args, function_program, keeping_of, with_url
+from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
-from automation.functions.state import ApplyStack, Deployment, FunctionState, Requested, SendReply
+from automation.functions.state import ApplyStack, Deployment, EventInput, FunctionState, SendReply
 from automation.functions.state_machine import after_build, decide
-from automation.parts import Parts
+from automation.parts import Dependencies
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
 
-# Compares the parser's files of two build contexts.
+# Compares the function's files in two build contexts.
 
-_FILE_BYTES: Final = 512 * 1024
-_FILE_LINES: Final = 10_000
-"""Longer texts are not compared by line: that could take minutes."""
-_ALL_BYTES: Final = 4 * 1024 * 1024
-"""Texts of one context that are held in memory."""
+_MAX_FILE_BYTES: Final = 512 * 1024
+_MAX_FILE_LINES: Final = 10_000
+"""Larger files are not compared by line, because that could take minutes."""
+_MAX_TOTAL_BYTES: Final = 4 * 1024 * 1024
+"""Maximum size of one context's text that is held in memory."""
 
 
 @dataclass(frozen=True)
-class Content:
+class FileContent:
     """Content of one file."""
 
     digest: str
-    """Of the bytes, and of whether the file is executable."""
+    """Digest of the bytes and the executable bit."""
     text: str | None
-    """None: it is no text, or too long."""
+    """None if the file is binary or too large."""
 
 
-def contents(context: IO[bytes], handler: str) -> dict[str, Content]:
-    """Return the parser's files of a build context by path.
+def read_files(context: IO[bytes], handler: str) -> dict[str, FileContent]:
+    """Return the function's files in a build context, by path.
 
-    The context is at its start, and is there again afterwards. `handler` is the build's. Raises
+    The context must be at its start, and is rewound afterwards. `handler` is the build's. Raises
     DependencyUnavailable.
     """
-    found: dict[str, Content] = {}
+    by_path: dict[str, FileContent] = {}
     executable: set[str] = set()
-    left = _ALL_BYTES
-    with build_context.files_in(context, handler, executable) as files:
-        for path, size, pieces in files:
+    budget = _MAX_TOTAL_BYTES
+    with build_context.open_source_files(context, handler, executable) as files:
+        for path, size, chunks in files:
             digest, data = hashlib.sha256(), bytearray()
-            wanted = size <= min(left, _FILE_BYTES)
-            for piece in pieces:
-                digest.update(piece)
-                data += piece if wanted else b""
-            left -= len(data)
+            keeps_text = size <= min(budget, _MAX_FILE_BYTES)
+            for chunk in chunks:
+                digest.update(chunk)
+                data += chunk if keeps_text else b""
+            budget -= len(data)
             mode = "x" if path in executable else ""
-            found[path] = Content(digest.hexdigest() + mode, _text(bytes(data), path) if wanted else None)
+            by_path[path] = FileContent(
+                digest.hexdigest() + mode, _text(bytes(data), path) if keeps_text else None
+            )
     context.seek(0)
-    return found
+    return by_path
 
 
-def differences(before: Mapping[str, Content], after: Mapping[str, Content]) -> tuple[FileChange, ...]:
+def diff_files(before: Mapping[str, FileContent], after: Mapping[str, FileContent]) -> tuple[FileChange, ...]:
     """Return the files that differ, sorted by path."""
     return tuple(
-        _difference(path, before.get(path), after.get(path))
+        _diff_file(path, before.get(path), after.get(path))
         for path in sorted({*before, *after})
         if before.get(path) != after.get(path)
     )
 
 
-def _difference(path: str, old: Content | None, new: Content | None) -> FileChange:
-    texts = [one.text if one else "" for one in (old, new)]
+def _diff_file(path: str, old: FileContent | None, new: FileContent | None) -> FileChange:
+    texts = [content.text if content else "" for content in (old, new)]
     lines = None
     if None not in texts:
         before, after = ((text or "").splitlines() for text in texts)
-        if max(len(before), len(after)) <= _FILE_LINES:
+        if max(len(before), len(after)) <= _MAX_FILE_LINES:
             lines = tuple(difflib.unified_diff(before, after, lineterm=""))[2:]
     return FileChange(path=path, change=NEW if not old else CHANGED if new else REMOVED, lines=lines)
 
@@ -123,47 +125,49 @@ def _text(data: bytes, path: str) -> str | None:
         return None
 
 
-class Planned:
-    """What an event that is decided would change; nothing is changed. Making it raises PlatformError.
+class PlannedEvent:
+    """What a decided event would change. Creating it changes nothing and may raise PlatformError.
 
-    `waiting` is the event that waits for approval, if any.
+    `pending` is the event that is pending approval, if any.
     """
 
     def __init__(
         self,
-        request: Requested,
+        request: EventInput,
         before: FunctionState,
         decision: Decision,
-        context: Prepared | None,
-        waiting: PendingApproval | None,
-        parts: Parts,
+        context: PreparedContext | None,
+        pending: PendingApproval | None,
+        deps: Dependencies,
         now: datetime.datetime,
     ) -> None:
         self.request, self.before, self.context = request, before, context
-        self.waiting, self.parts = waiting, parts
+        self.pending, self.deps = pending, deps
         state, commands = decision
-        reply = next(one.reply for one in commands if isinstance(one, SendReply))
-        self.reply = with_url(reply, state, parts.settings)
-        """How the event would be answered."""
+        reply = next(command.reply for command in commands if isinstance(command, SendReply))
+        self.reply = with_url(reply, state, deps.settings)
+        """The reply that the event would get."""
         if reply.status == replies.HELD:
             state = decide(before, replace(request, passes_trial=True), now)[0]
         self.state = state
         """The state after the event."""
-        updates = any(isinstance(one, ApplyStack) for one in commands)
-        self.then = after_build(state, request, now) if updates and not reply.repeated else state
-        """The state after the build that it begins; without one, the state after the event."""
-        steps = _preview(before, replace(self.then, build=state.build), parts) if updates else ()
-        self.why_tests_end = rollouts.why_tests_end(before, self.then, parts.settings.functions.keeping)
+        updates = any(isinstance(command, ApplyStack) for command in commands)
+        self.final_state = after_build(state, request, now) if updates and not reply.repeated else state
+        """The state after the build that the event starts, or else after the event."""
+        steps = _preview(before, replace(self.final_state, build=state.build), deps) if updates else ()
+        self.why_tests_end = rollouts.replay_test_loss_reason(
+            before, self.final_state, deps.settings.functions.keeping
+        )
         """Why replay tests cannot judge the function after the event; empty if that does not change."""
         self.plan = Plan(
-            version=approvals.basis(before),
+            version=approvals.basis_digest(before),
             steps=steps,
-            runs=parts.open_runs.counts(before.function) if steps and before.may_have_runs else {},
-            jobs=(before.jobs, self.then.jobs),
-            jobs_at_once=most_at_once(parts.settings),
-            running=None if before.jobs == self.then.jobs else _running(before, parts.settings),
-            harmed=math.inf if self.why_tests_end else _harmed(before, state),
-            restored_rights=_restored_rights(request, before, self.then),
+            runs=deps.open_runs.counts(before.function) if steps and before.may_have_runs else {},
+            jobs=(before.jobs, self.final_state.jobs),
+            jobs_at_once=max_concurrent_jobs(deps.settings),
+            running=None if before.jobs == self.final_state.jobs else _current_demand(before, deps.settings),
+            harmed=math.inf if self.why_tests_end else _count_regressions(before, state),
+            restored_rights=_restored_permissions(request, before, self.final_state),
         )
 
     @property
@@ -176,48 +180,52 @@ class Planned:
         """The ids by which this event or an equal one approves the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
-        return approvals.plan_ids(self.before, self.state, self.plan, self._code(), canary)
+        return approvals.plan_ids(self.before, self.state, self.plan, self._code_identity(), canary)
 
     @property
-    def end(self) -> str:
-        """What an approver sees of a build's end, as in FunctionState; empty: the event leads to none."""
+    def outcome_digest(self) -> str:
+        """The digest of the build outcome that an approver sees. Empty if there is no build."""
         if isinstance(self.request.event, BuildComplete):
-            return approvals.end_digest(self.then, self.before.canary, self.plan)
-        if self.then is self.state:
+            return approvals.build_outcome_digest(self.final_state, self.before.canary, self.plan)
+        if self.final_state is self.state:
             return ""
-        return approvals.end_digest(self.then, self.state.canary, self.plan)
+        return approvals.build_outcome_digest(self.final_state, self.state.canary, self.plan)
 
     @cached_property
-    def summary(self) -> tuple[Line, ...]:
-        """The plan in people's words."""
-        return *summary(self.before, self.state, self.then, self.plan, self.code), *self._trial()
+    def summary(self) -> tuple[SummaryLine, ...]:
+        """The plan's human-readable summary."""
+        return *summarize_plan(
+            self.before, self.state, self.final_state, self.plan, self.code
+        ), *self._replay_test_lines()
 
     @property
-    def can_be_tried(self) -> bool:
-        """Whether a trial could tell anything of what the event leads to."""
-        old, new = self.before.serving, self.then.deployment
+    def supports_replay_test(self) -> bool:
+        """Whether a replay test could evaluate the event's result."""
+        old, new = self.before.serving, self.final_state.deployment
         if not (old and new and isinstance(self.request.event, BuildRequest)):
             return False
-        if not rollouts.may_differ(old, new) or rollouts.why_untried(self.before.function, old, new):
+        if not rollouts.may_differ(old, new) or rollouts.replay_test_unsupported_reason(
+            self.before.function, old, new
+        ):
             return False
-        return not keeping_of(old, self.parts.settings).off
+        return not history_settings_of(old, self.deps.settings).off
 
-    def _trial(self) -> list[Line]:
+    def _replay_test_lines(self) -> list[SummaryLine]:
         event, trial = self.request.event, self.before.trial
         if self.why_tests_end and self.request.differing_calls is not None:
             text = f"replay tests can no longer evaluate the function: {self.why_tests_end}"
-            return [Line(about="calls", text=text, attention=True)]
+            return [SummaryLine(about="calls", text=text, attention=True)]
         if isinstance(event, FunctionPromote) and event.trial and trial:
             text = trial.verdict.text if trial.verdict else "the replay test has not finished"
-            return [Line(about="calls", text=text, attention=self.plan.harmed > 0)]
-        is_wanted = self.request.differing_calls is not None or getattr(event, "tries", False)
-        line = Line(about="calls", text="a replay test runs before the rollout")
-        return [line] if is_wanted and self.can_be_tried else []
+            return [SummaryLine(about="calls", text=text, attention=self.plan.harmed > 0)]
+        is_required = self.request.differing_calls is not None or getattr(event, "tries", False)
+        line = SummaryLine(about="calls", text="a replay test runs before the rollout")
+        return [line] if is_required and self.supports_replay_test else []
 
     @cached_property
     def code(self) -> CodeChange | None:
         """Difference of the code to that of the running revision; None: there is none."""
-        return _code_change(self.before, self.then, self.context, self.parts)
+        return _code_change(self.before, self.final_state, self.context, self.deps)
 
     @property
     def gates(self) -> tuple[str, ...]:
@@ -227,175 +235,196 @@ class Planned:
     @cached_property
     def rules(self) -> tuple[str, ...]:
         """Names of the rules that the plan trips."""
-        return approvals.matching_rules(self.parts.gates.rules_for(self.before.function), self.plan)
+        return approvals.matching_rules(self.deps.gates.rules_for(self.before.function), self.plan)
 
     @property
     def is_approved(self) -> bool:
-        """Whether somebody has approved what the event leads to, with the beginning of its build."""
-        build, deployment = self.before.build, self.then.deployment
-        calls_the_same = build and deployment and build.handler == deployment.handler
-        return bool(self.before.approved and calls_the_same) and self.before.approved == self.end
+        """Whether the event's result was already approved when its build started."""
+        build, deployment = self.before.build, self.final_state.deployment
+        has_same_handler = build and deployment and build.handler == deployment.handler
+        return bool(self.before.approved and has_same_handler) and self.before.approved == self.outcome_digest
 
-    def answer(self) -> Reply:
-        """Return the answer to a dry run: the plan, and the reply that the event would get."""
+    def dry_run_reply(self) -> Reply:
+        """Return the reply to a dry run: the plan, and the reply that the event would get."""
         event = self.request.event
-        found = replies.planned(event.meta, self.before, self.state, self.plan, self.plan_id, self.reply)
-        revisions = [one.deployment and one.deployment.number for one in (self.before, self.then)]
-        more = {
+        plan_reply = replies.planned(event.meta, self.before, self.state, self.plan, self.plan_id, self.reply)
+        revisions = [
+            state.deployment and state.deployment.number for state in (self.before, self.final_state)
+        ]
+        extra_fields = {
             "summary": [line.as_json() for line in self.summary],
             "code": self.code and self.code.as_json(),
             "revision_before": revisions[0],
             "revision_after": revisions[1],
-            "rollout": rollout(self.then.rollout) if self.then.rollout else None,
+            "rollout": describe_rollout(self.final_state.rollout) if self.final_state.rollout else None,
             "reason": getattr(event, "reason", "") or None,
             "gates": list(self.gates),
-            "upgrade_only": bool(self.plan.steps) and is_upgrade_only(self.before, self.then, self.code),
-            "can_be_tried": self.can_be_tried,
-            "widens_access": access.describe_widening(self.before, self.then) or None,
+            "upgrade_only": bool(self.plan.steps)
+            and is_upgrade_only(self.before, self.final_state, self.code),
+            "can_be_tried": self.supports_replay_test,
+            "widens_access": access.describe_widening(self.before, self.final_state) or None,
         }
-        return replace(found, fields={**found.fields, **more})
+        return replace(plan_reply, fields={**plan_reply.fields, **extra_fields})
 
     def approves(self, meta: EventMeta) -> bool:
         """Whether the event's plan id is the id of its plan."""
-        return meta.plan_id in self.plan_ids or self._is_as_parked(meta)
+        return meta.plan_id in self.plan_ids or self._matches_legacy_approval(meta)
 
-    def _is_as_parked(self, meta: EventMeta) -> bool:
-        """Whether an earlier release parked the event with this plan id, and it would change the same now."""
-        if self.waiting is None or self.waiting.plan_id != meta.plan_id:
+    def _matches_legacy_approval(self, meta: EventMeta) -> bool:
+        """Whether an earlier release recorded this plan ID for the event, and the plan is unchanged."""
+        if self.pending is None or self.pending.plan_id != meta.plan_id:
             return False
-        steps = _preview(self.before, self.state, self.parts)
-        return approvals.is_as_parked(self.waiting, meta, replace(self.plan, steps=steps))
+        steps = _preview(self.before, self.state, self.deps)
+        return approvals.matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
 
-    def _code(self) -> list[object] | None:
-        """Return what the event builds, as it says so itself."""
+    def _code_identity(self) -> list[object] | None:
+        """Return what the event builds, in the event's own terms."""
         if self.context is None:
             return None
         event = self.request.event
         assert isinstance(event, BuildRequest)
-        digest = build_context.digest_of(self.context.archive, self.context.build.handler)
-        place = event.source_bucket, event.source_prefix
-        return [digest, event.force, event.priority, event.language, event.runtime, *place]
+        digest = build_context.source_digest(self.context.archive, self.context.build.handler)
+        location = event.source_bucket, event.source_prefix
+        return [digest, event.force, event.priority, event.language, event.runtime, *location]
 
 
-def judged(found: Planned, decision: Decision, now: datetime.datetime) -> tuple[Decision, str]:
-    """Return the decision on an event, and what is approved of its build's end, as in FunctionState.
+def apply_gates(planned: PlannedEvent, decision: Decision, now: datetime.datetime) -> tuple[Decision, str]:
+    """Return the decision on an event, and the digest of its approved build outcome.
 
-    Where the event has to wait for approval, that is the decision. The end of a build that was approved with
-    its beginning passes, and so does the running revision's code if its image is gone. Raises PlanOutdated
-    and ApprovalDenied for an event that approves a plan.
+    If the event must wait for approval, that becomes the decision. The result of a build that was approved
+    when it started passes the gates. So does a rebuild of the running revision's missing image. Raises
+    PlanOutdated and ApprovalDenied for an event that approves a plan.
     """
-    event = found.request.event
+    event = planned.request.event
     if event.meta.plan_id:
-        _require_approval(found)
-        return decision, found.end if found.rules and event.meta.plan_id in found.plan_ids else ""
-    running = found.before.deployment.number if found.before.deployment else 0
+        _require_approval(planned)
+        return (
+            decision,
+            planned.outcome_digest if planned.rules and event.meta.plan_id in planned.plan_ids else "",
+        )
+    running = planned.before.deployment.number if planned.before.deployment else 0
     restores = isinstance(event, BuildStart) and event.revision == running > 0
-    if restores or not found.gates:
-        return decision, found.end if restores else ""
-    return _parked(found, now), ""
+    if restores or not planned.gates:
+        return decision, planned.outcome_digest if restores else ""
+    return _await_approval(planned, now), ""
 
 
-def expire(function: FunctionId, parts: Parts) -> bool:
+def expire(function: FunctionId, deps: Dependencies) -> bool:
     """Record that an approval has expired; return False if none has. Raises PlatformError."""
-    now = parts.clock()
-    return _end_waiting(function, lambda state: approvals.with_expiry(state, now), EXPIRED, parts) is not None
+    now = deps.clock()
+    return (
+        _close_pending(function, lambda state: approvals.with_expiry(state, now), EXPIRED, deps) is not None
+    )
 
 
-def reject(function: FunctionId, plan_id: str, ending: Ending, parts: Parts) -> PendingApproval | None:
+def reject(
+    function: FunctionId, plan_id: str, outcome: ApprovalOutcome, deps: Dependencies
+) -> PendingApproval | None:
     """Record that a plan is rejected, and return it; None if it does not wait for approval.
 
     Raises PlatformError.
     """
-    now = parts.clock()
+    now = deps.clock()
 
-    def rejected(state: FunctionState) -> FunctionState:
-        waiting = approvals.with_expiry(state, now)
-        after = approvals.rejected(waiting, plan_id, ending, now)
-        return state if after is waiting else after
+    def apply_rejection(state: FunctionState) -> FunctionState:
+        current = approvals.with_expiry(state, now)
+        after = approvals.with_rejection(current, plan_id, outcome, now)
+        return state if after is current else after
 
-    return _end_waiting(function, rejected, REJECTED, parts)
+    return _close_pending(function, apply_rejection, REJECTED, deps)
 
 
-def _end_waiting(
-    function: FunctionId, changed: Callable[[FunctionState], FunctionState], outcome: str, parts: Parts
+def _close_pending(
+    function: FunctionId,
+    transform: Callable[[FunctionState], FunctionState],
+    outcome: str,
+    deps: Dependencies,
 ) -> PendingApproval | None:
-    """Record that a plan waits no more, and return it; None if `changed` leaves the state as it is."""
+    """Record that a plan is no longer pending, and return it. None if `transform` changes nothing."""
 
     def message(state: FunctionState) -> str:
         return f"{state.parked.type} {state.parked.id}: {outcome}" if state.parked else outcome
 
-    done = records.rewrite(parts.stacks, parts.settings, function.stack, changed, message, parts.system)
-    if done is None:
+    states = records.rewrite(deps.stacks, deps.settings, function.stack, transform, message, deps.system)
+    if states is None:
         return None
-    parts.gates.after(*done, None)
-    return done[0].parked
+    deps.gates.after(*states, None)
+    return states[0].parked
 
 
-def _require_approval(found: Planned) -> None:
+def _require_approval(planned: PlannedEvent) -> None:
     """Raise PlanOutdated or ApprovalDenied if the event does not approve its plan."""
-    meta, waiting = found.request.event.meta, found.waiting
+    meta, pending = planned.request.event.meta, planned.pending
     assert meta.plan_id
-    if not found.approves(meta):
+    if not planned.approves(meta):
         raise PlanOutdated(
-            f"{meta.plan_id} is outdated: the current plan for this event is {found.plan_id}; send the "
+            f"{meta.plan_id} is outdated: the current plan for this event is {planned.plan_id}; send the "
             "event with dryrun to review the current plan, then approve it"
         )
     if meta.sender is None:
         return
-    waits = waiting if waiting and waiting.plan_id == meta.plan_id else None
-    if why := approvals.refusal(meta.sender, meta.plan_id, waits, () if waits else found.rules):
-        raise ApprovalDenied(why)
+    matching = pending if pending and pending.plan_id == meta.plan_id else None
+    if reason := approvals.denial_reason(
+        meta.sender, meta.plan_id, matching, () if matching else planned.rules
+    ):
+        raise ApprovalDenied(reason)
 
 
-def _parked(found: Planned, now: datetime.datetime) -> Decision:
+def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
     """Decide that an event waits for approval; nothing else changes."""
-    meta, before, seconds = found.request.event.meta, found.before, found.parts.gates.seconds
-    parked = approvals.park(meta, found.plan, found.plan_id, found.rules, now, seconds, found.summary)
-    known = found.waiting
-    if superseded := approvals.superseded_reply(known, meta):
+    meta, before, seconds = planned.request.event.meta, planned.before, planned.deps.gates.expiry_seconds
+    pending = approvals.new_pending_approval(
+        meta, planned.plan, planned.plan_id, planned.rules, now, seconds, planned.summary
+    )
+    existing = planned.pending
+    if superseded := approvals.superseded_reply(existing, meta):
         return Decision(before, (SendReply(reply=superseded),))
-    if known and known.plan_id == parked.plan_id:
-        parked = approvals.joined(known, parked)
-    elif known and (known.source, known.id) == (parked.source, parked.id):
-        parked = approvals.joined(parked, known)
-    answer = SendReply(reply=approvals.answer(found.answer(), parked))
-    if parked is known:
-        found.parts.plans.note(before.function, known)
-        return Decision(before, (answer,))
-    message = f"{parked.type} {parked.id}: pending approval"
-    return Decision(replace(before, parked=parked), (ApplyStack(message=message, records=True), answer))
+    if existing and existing.plan_id == pending.plan_id:
+        pending = approvals.merge_senders(existing, pending)
+    elif existing and (existing.source, existing.id) == (pending.source, pending.id):
+        pending = approvals.merge_senders(pending, existing)
+    send_reply = SendReply(reply=approvals.pending_reply(planned.dry_run_reply(), pending))
+    if pending is existing:
+        planned.deps.plans.add(before.function, existing)
+        return Decision(before, (send_reply,))
+    message = f"{pending.type} {pending.id}: pending approval"
+    return Decision(replace(before, parked=pending), (ApplyStack(message=message, records=True), send_reply))
 
 
-def _preview(before: FunctionState, after: FunctionState, parts: Parts) -> tuple[Step, ...]:
-    return parts.stacks.preview(after.function.stack, function_program(after, parts.settings, before))
+def _preview(before: FunctionState, after: FunctionState, deps: Dependencies) -> tuple[Step, ...]:
+    return deps.stacks.preview(after.function.stack, function_program(after, deps.settings, before))
 
 
-def _harmed(before: FunctionState, after: FunctionState) -> float:
-    """Return how many calls differ or fail with what a promotion takes out of a trial; any before its end."""
+def _count_regressions(before: FunctionState, after: FunctionState) -> float:
+    """Return the regressions of the replay test that a promotion overrides. Infinite if unfinished."""
     trial = before.trial
     if not (trial and trial.is_open and after.trial and after.trial.id == trial.id and after.trial.revision):
         return 0
-    return trial.verdict.harmed if trial.verdict else math.inf
+    return trial.verdict.regressions if trial.verdict else math.inf
 
 
-def _restored_rights(request: Requested, before: FunctionState, after: FunctionState) -> tuple[Right, ...]:
+def _restored_permissions(
+    request: EventInput, before: FunctionState, after: FunctionState
+) -> tuple[Permission, ...]:
     """Return the permission that a rollback gains by accepting credentials that were replaced since."""
     event = request.event
     is_rollback = isinstance(event, FunctionRollback) or (isinstance(event, BuildStart) and event.revision)
     if not (is_rollback and access.restores_credentials(before, after)):
         return ()
-    return (Right(f"function {before.function}", "accept earlier tokens or signing keys", configured=True),)
+    return (
+        Permission(f"function {before.function}", "accept earlier tokens or signing keys", configured=True),
+    )
 
 
-def _running(before: FunctionState, settings: AutomationSettings) -> Demand | None:
+def _current_demand(before: FunctionState, settings: AutomationSettings) -> Demand | None:
     """Return the demand of the function's instances as they are."""
     if before.deployment is None:
         return None
-    return demand(manifests.knative_service(function_args(before, before.deployment, settings)))
+    return service_demand(manifests.knative_service(function_args(before, before.deployment, settings)))
 
 
 def _code_change(
-    before: FunctionState, after: FunctionState, prepared: Prepared | None, parts: Parts
+    before: FunctionState, after: FunctionState, prepared: PreparedContext | None, deps: Dependencies
 ) -> CodeChange | None:
     """Return what differs between the code of two states.
 
@@ -410,17 +439,17 @@ def _code_change(
     if old and not old.content_hash:
         return CodeChange(since=since, unknown=f"revision {since} runs a prebuilt image")
 
-    def read(one: Deployment) -> dict[str, Content]:
-        if prepared and prepared.build.content_hash == one.content_hash:
-            return contents(prepared.archive, one.handler)
+    def read(deployment: Deployment) -> dict[str, FileContent]:
+        if prepared and prepared.build.content_hash == deployment.content_hash:
+            return read_files(prepared.archive, deployment.handler)
         try:
-            found = kept_code.read_code(parts.store, parts.settings, after.function, one.content_hash)
+            code = kept_code.read_code(deps.store, deps.settings, after.function, deployment.content_hash)
         except SourceNotFound:
-            raise SourceNotFound(f"the code of revision {one.number} is no longer stored") from None
-        with kept_code.spooled(found) as context:
-            return contents(context, one.handler)
+            raise SourceNotFound(f"the code of revision {deployment.number} is no longer stored") from None
+        with kept_code.spool_to_file(code) as context:
+            return read_files(context, deployment.handler)
 
     try:
-        return CodeChange(since=since, files=differences(read(old) if old else {}, read(new)))
+        return CodeChange(since=since, files=diff_files(read(old) if old else {}, read(new)))
     except PlatformError as error:
         return CodeChange(since=since, unknown=error.message)

@@ -17,7 +17,7 @@ from automation.functions import record
 from automation.functions.plans import Step
 from automation.functions.state import FunctionState
 from automation.source.code import Code
-from automation.source.image_layers import NotReplaceable, Pushed
+from automation.source.image_layers import NotReplaceable, PushedImage
 from components import naming
 from components.declarations import Program
 from monitor.events import Message
@@ -25,11 +25,11 @@ from monitor.pod_status import Pod
 
 
 class StackMoved(StackBusy):
-    """The stack has changed since the caller read it; read it again and decide anew."""
+    """The stack has changed since the caller read it. Read it again and decide again."""
 
 
 class ResourceGone(StackMoved):
-    """A resource that the program says must exist does not; record that, and decide anew."""
+    """A resource that the program requires is missing. Record that, and decide again."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,7 +50,7 @@ class Snapshot:
         return record.loads(self.outputs[record.RECORD]) if record.RECORD in self.outputs else None
 
 
-class Listed(NamedTuple):
+class StackEntry(NamedTuple):
     """A stack in a listing."""
 
     name: str
@@ -59,9 +59,9 @@ class Listed(NamedTuple):
 
 
 class DeploymentEngine(Protocol):
-    """Carries out updates of stacks, each named within the functions' project.
+    """Updates the stacks in the functions' project.
 
-    Operations on one stack exclude each other, across processes; operations on different stacks run in
+    Operations on one stack are mutually exclusive across processes. Operations on different stacks run in
     parallel.
     """
 
@@ -81,14 +81,14 @@ class DeploymentEngine(Protocol):
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        """Give the stack other outputs, and leave its resources as they are. Raises as `up`."""
+        """Replace the stack's outputs without changing its resources. Raises the errors of `up`."""
 
     def withdraw(
         self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
     ) -> Snapshot:
-        """Delete the resources of one type, and give the stack other outputs. Raises as `up`.
+        """Delete the resources of one type and replace the outputs. Raises the errors of `up`.
 
-        `up` deletes resources last. This is for those that have to be gone before anything else changes.
+        `up` deletes resources last. Use this for those that must be gone before anything else changes.
         """
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
@@ -104,7 +104,7 @@ class DeploymentEngine(Protocol):
     def remove(self, stack: str, *, expect: str) -> None:
         """Delete the stack and its resources; an absent stack is a success. Raises as `up`."""
 
-    def listed(self, prefix: str = "", after: str = "") -> Iterator[Listed]:
+    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
         """Yield the stacks whose names begin with `prefix` and come after `after`, sorted.
 
         More are read from the storage as they are consumed. Raises DependencyUnavailable.
@@ -114,27 +114,27 @@ class DeploymentEngine(Protocol):
         """Check whether the state can be reached. Raises DependencyUnavailable."""
 
     def is_unsafe(self) -> bool:
-        """Return whether the storage lets several writers be first, so that only locks keep them apart."""
+        """Return whether the storage ignores conditional writes, so that only locks protect the state."""
 
     def close(self, grace_seconds: float) -> None:
         """Stop running operations, as gracefully as the time allows; the engine cannot be used any more."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Source:
-    """Where a parser's code is: a folder if the key ends in `/` or holds several objects, else one object."""
+class ObjectLocation:
+    """A location in a bucket: a folder if the key ends in `/` or has several objects, else one object."""
 
     bucket: str
     key: str
 
 
 class SourceStore(Protocol):
-    """Reads parsers' code and stores build contexts.
+    """Reads function code and stores build contexts.
 
-    A call takes seconds at most, retries included, and the time to transfer the data.
+    A call takes a few seconds at most, including retries, plus the time to transfer the data.
     """
 
-    def read(self, source: Source) -> Code:
+    def load(self, source: ObjectLocation) -> Code:
         """Return the files by path in the folder; a single object is one file, named by the end of its key.
 
         Leftovers (see `ignored_files`) are left out. Files are listed and not read yet; reading one that has
@@ -143,13 +143,13 @@ class SourceStore(Protocol):
         DependencyUnavailable; reading a file raises the same errors.
         """
 
-    def copy(self, source: Source, target: Source) -> bool:
+    def copy(self, source: ObjectLocation, target: ObjectLocation) -> bool:
         """Copy an object; return False if there is none. Raises DependencyUnavailable."""
 
-    def keys(self, folder: Source) -> list[str]:
+    def keys(self, folder: ObjectLocation) -> list[str]:
         """Return the keys in a folder, whose key ends in `/`. Raises DependencyUnavailable."""
 
-    def remove(self, place: Source) -> None:
+    def remove(self, place: ObjectLocation) -> None:
         """Remove an object; a missing one is a success. Raises DependencyUnavailable."""
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
@@ -162,7 +162,7 @@ class SourceStore(Protocol):
         """Remove one context; a missing one is a success. Raises DependencyUnavailable."""
 
     def check(self) -> None:
-        """Check whether the store answers. Raises DependencyUnavailable."""
+        """Check whether the store responds. Raises DependencyUnavailable."""
 
     def close(self) -> None:
         """Release connections; the store cannot be used any more."""
@@ -174,21 +174,21 @@ Json = Mapping[str, Any]
 class ByteStream(Protocol):
     """A stream of bytes."""
 
-    def read(self) -> bytes:
-        """Wait for the next piece and return it; b"" at the end. Raises DependencyUnavailable."""
+    def load(self) -> bytes:
+        """Wait for the next chunk and return it, or b"" at the end. Raises DependencyUnavailable."""
 
     def close(self) -> None:
         """Close the stream, from any thread. A waiting `read` ends, with an error or without."""
 
 
-class Objects(Protocol):
+class ObjectStore(Protocol):
     """Client of one bucket. Every method but `close` raises DependencyUnavailable."""
 
     def create(self, key: str, body: bytes) -> bool:
         """Store a new object; return False if there is another one with this key."""
 
     def delete(self, key: str) -> None:
-        """Delete an object; one that is gone is a success."""
+        """Delete an object. A missing object is not an error."""
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
         """Store an object, and replace an earlier one."""
@@ -221,16 +221,16 @@ class LiveLog:
 class LiveLogs(Protocol):
     """Logs of builds whose pods exist. Every method but `close` raises DependencyUnavailable."""
 
-    def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
+    def open_runs(self, job_name: str, *, follow: bool) -> LiveLog | None:
         """Return the log of a Job's build from the start; None if no container has started.
 
         With `follow` the stream ends with the container, else at the present end of the log.
         """
 
-    def obstacle(self, job_name: str) -> str:
-        """Return why a Job has no pod on a node; empty if it has one, or will have at once."""
+    def pending_reason(self, job_name: str) -> str:
+        """Return why a Job's pod is not scheduled. Empty if it is, or is about to be."""
 
-    def scanned(self, job_name: str) -> ByteStream | None:
+    def open_scanner_log(self, job_name: str) -> ByteStream | None:
         """Return the log of a Job's scanner from the start; None if none has run."""
 
     def close(self) -> None:
@@ -288,8 +288,8 @@ class BuildObserver(Protocol):
     def job_names(self) -> frozenset[str]:
         """Return the names of all build Jobs."""
 
-    def lacks_nodes(self) -> bool:
-        """Return whether a build has started for which no node has room."""
+    def has_unschedulable_build(self) -> bool:
+        """Return whether a started build does not fit on any node."""
 
     def admissions(self) -> Admissions:
         """Return the builds that any replica admitted last."""
@@ -311,38 +311,39 @@ class Topology(Protocol):
     """
 
     def undeclared(self, *, ours: bool) -> Sequence[str]:
-        """Return those that RabbitMQ does not have yet; `ours`: of the environment, without its Triggers'."""
+        """Return the objects that RabbitMQ lacks. `ours` excludes those that belong to Triggers."""
 
-    def declare(self, undeclared: str) -> None:
-        """Have the operator try again now."""
+    def retry_declaration(self, undeclared: str) -> None:
+        """Make the operator retry an object now."""
 
     def close(self) -> None:
         """Close all connections."""
 
 
-class Destination:
-    """The registry that images are pushed to. A call takes seconds at most; raises DependencyUnavailable.
+class ImageRegistry:
+    """The registry that images are pushed to. Methods take seconds and raise DependencyUnavailable.
 
-    This one creates repositories on the first push, lets tags move, and knows nothing of its images.
+    This base class assumes that a push creates the repository and that tags are mutable. It knows nothing
+    about its images.
     """
 
-    def is_taken(self, image: str) -> bool:
-        """Return whether this tag is fixed to another image; False if tags can move or that is unknown."""
+    def is_tag_taken(self, image: str) -> bool:
+        """Return whether this tag is immutable and in use. False if tags are mutable or that is unknown."""
         return False
 
-    def make_ready(self) -> None:
+    def ensure_repositories(self) -> None:
         """Make sure that functions' images and cached layers can be pushed."""
 
-    def find(self, image: str) -> Pushed | None:
-        """Return what an image's name stands for now, without a digest if for nothing; None: not known."""
+    def find(self, image: str) -> PushedImage | None:
+        """Resolve an image name. The digest is empty if the image is missing. None means unknown."""
         return None
 
-    def has(self, image: str) -> bool | None:
+    def has_image(self, image: str) -> bool | None:
         """Return whether an image can be pulled; None: not known."""
-        found = self.find(image)
-        return None if found is None else bool(found.digest)
+        pushed = self.find(image)
+        return None if pushed is None else bool(pushed.digest)
 
-    def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
+    def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
         """Push an earlier image, named by digest, with the code of a build context instead of its own.
 
         Raises NotReplaceable if it needs a build.
@@ -350,22 +351,22 @@ class Destination:
         raise NotReplaceable("no registry is configured")
 
     def close(self) -> None:
-        """Release connections; the destination cannot be used any more."""
+        """Release connections. The registry cannot be used afterwards."""
 
 
-OPEN: Final = Destination()
+NULL_REGISTRY: Final = ImageRegistry()
 
 
-def free_tag(image: str, destination: Destination, meta: EventMeta) -> str:
+def free_tag(image: str, registry: ImageRegistry, meta: EventMeta) -> str:
     """Return the image's tag, or one for this event if that is taken.
 
     Content can then be built again, by force or after other content, although its first tag cannot move. A
     build is never skipped because its tag exists: anyone with push access could have put another image there.
     """
-    return f"{image}-{suffix(meta)}" if destination.is_taken(image) else image
+    return f"{image}-{tag_suffix(meta)}" if registry.is_tag_taken(image) else image
 
 
-def suffix(meta: EventMeta) -> str:
+def tag_suffix(meta: EventMeta) -> str:
     """Return eight hex digits that distinguish this event's image from others with equal content."""
     return naming.digest(meta.source, meta.id)
 
@@ -391,7 +392,7 @@ class Span:
         """Add attributes that were unknown at the start."""
 
 
-NOTHING: Final = contextlib.nullcontext(Span())
+NULL_SPAN: Final = contextlib.nullcontext(Span())
 
 
 class Tracer:
@@ -413,9 +414,9 @@ class Tracer:
         since 1970, by default now. Without a parent, only a span with `serves`, for a request, is recorded:
         it begins a trace. Spans with `minor` are left out if there are many of them.
         """
-        return NOTHING
+        return NULL_SPAN
 
-    def past(
+    def record_span(
         self,
         name: str,
         *,
@@ -435,5 +436,5 @@ class Tracer:
         """Send the recorded spans, for at most this many seconds. Spans not sent by then are lost."""
 
 
-OFF: Final = Tracer()
+NULL_TRACER: Final = Tracer()
 """The tracer without an endpoint."""

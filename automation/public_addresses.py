@@ -45,7 +45,7 @@ class PublicAddresses:
         """
         mappings = self._cluster.list_domain_mappings(functions) if functions else ()
         return {
-            FunctionId.labelled(mapping): find_problem(mapping, self._list_cached, now)
+            FunctionId.from_labels(mapping): find_problem(mapping, self._list_cached, now)
             for mapping in mappings
             if "deletionTimestamp" not in mapping["metadata"]
         }

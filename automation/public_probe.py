@@ -1,8 +1,8 @@
-"""Probes a public function whose image was built elsewhere, before its address sends requests to it.
+"""Probes a public function with a prebuilt image before its address routes requests to it.
 
-Only the platform's wrapper enforces authentication, and nothing tells from outside whether an image has it.
-The probe sends the revision the requests that a wrapper rejects, marked as Knative marks requests of the
-public address.
+Only the platform's wrapper enforces authentication, and an image does not reveal whether it contains the
+wrapper. The probe sends the revision requests that a wrapper rejects. They carry the header that Knative sets
+on requests to the public address.
 """
 
 from collections.abc import Iterator, Mapping
@@ -15,7 +15,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.configuration import Public
 from automation.functions import access
 from automation.functions.state import FunctionState, RolloutObserved
-from automation.parts import Parts
+from automation.parts import Dependencies
 from components.manifests.function import CANARY_TAG
 from components.manifests.public_address import ORIGINAL_HOST
 
@@ -24,16 +24,20 @@ _REMEDY: Final = "deploy the code instead of the image, or remove spec.http.publ
 _EVENT: Final = {"ce-type": "io.knative.lambda.probe"}
 
 
-def probed(seen: RolloutObserved, state: FunctionState, parts: Parts) -> RolloutObserved:
+def apply_public_probe(
+    observation: RolloutObserved, state: FunctionState, deps: Dependencies
+) -> RolloutObserved:
     """Return the status of a revision, corrected by the probe if the revision needs one."""
     newest, rollout = state.deployment, state.rollout
-    if newest is None or not (seen.ready and seen.number == newest.number and access.needs_probe(state)):
-        return seen
-    host = urlsplit(parts.settings.public_url_of(state.function.name)).netloc
+    if newest is None or not (
+        observation.ready and observation.number == newest.number and access.needs_probe(state)
+    ):
+        return observation
+    host = urlsplit(deps.settings.public_url_of(state.function.name)).netloc
     if not host:
-        return seen
-    unready = replace(seen, ready=False, revision="")
-    rejected = replace(unready, failed_since=seen.at or parts.clock(), final=True, unprotected=True)
+        return observation
+    unready = replace(observation, ready=False, revision="")
+    rejected = replace(unready, failed_since=observation.at or deps.clock(), final=True, unprotected=True)
     if rollout and rollout.failure.startswith(_NO_WRAPPER):  # another probe would keep an instance running
         return replace(rejected, message=rollout.failure)
     is_split = rollout is not None and rollout.percent < 100
@@ -41,13 +45,13 @@ def probed(seen: RolloutObserved, state: FunctionState, parts: Parts) -> Rollout
     assert newest.configuration.public is not None
     for request, headers, expected in _probes(newest.configuration.public):
         try:
-            status = parts.functions.probe(name, {ORIGINAL_HOST: host, **headers})
+            status = deps.functions.probe(name, {ORIGINAL_HOST: host, **headers})
         except DependencyUnavailable as error:
             return replace(unready, message=f"its authentication could not be probed: {error.message}")
         if status != expected:
             problem = f"{request} got {status} instead of {expected:d}"
             return replace(rejected, message=f"{_NO_WRAPPER}: {problem}; {_REMEDY}")
-    return seen
+    return observation
 
 
 def _probes(public: Public) -> Iterator[tuple[str, Mapping[str, str], HTTPStatus]]:

@@ -1,8 +1,8 @@
-"""Sees whether a new revision works: Knative, its pods, its Trigger and its health all have to say so.
+"""Determines whether a new revision is ready, from Knative, its pods, its Trigger and its health.
 
-A revision is ready when events and requests reach it: the function's Trigger is ready, and `/health` answers
-by the gateway, which calls no handler. One that only these two keep from being ready stays, as an earlier one
-would be reached no better.
+A revision is ready when events and requests reach it: the function's Trigger is ready, and `/health` responds
+through the gateway without invoking the handler. A revision that fails only these two checks is not rolled
+back, because an earlier revision would be just as unreachable.
 """
 
 import datetime
@@ -17,102 +17,115 @@ from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
-from automation.functions.pods import Undelivered, failure, undelivered, without_node
+from automation.functions.pods import DeliveryProblem, pod_failure, trigger_problem, unschedulable_reason
 from automation.functions.state import BlockedRoute, RolloutObserved
 from automation.periodic_tasks import Isolated
 from components import naming
 from components.manifests.function import NUMBER, ON, ROLLOUT
 from state_storage.system import REAL, System
 
-# Tells whether events reach functions: the Broker loses those that come before a Trigger is ready.
+# Checks whether events reach functions. The Broker drops events until a Trigger is ready.
 
-KNOWN_SECONDS: Final = 2.0
-"""How long a Trigger that was ready counts as ready. Events are lost if it is deleted in that time."""
-SURVEYED_SECONDS: Final = 60.0
-"""The same for lists of functions, which need one request for each Trigger."""
+TRIGGER_CACHE_SECONDS: Final = 2.0
+"""How long a Trigger's readiness is cached. Events are lost if it is deleted in that time."""
+TRIGGER_LIST_CACHE_SECONDS: Final = 60.0
+"""The cache time for function lists, which need one request per Trigger."""
 
 
 class FunctionTriggers:
-    """Thread-safe. `find` returns a Trigger by its name; without it events come without Triggers."""
+    """Thread-safe. `find_trigger` looks up a Trigger by name. If it is None, Triggers are not used."""
 
-    def __init__(self, find: Callable[[str], Mapping[str, Any] | None] | None, system: System = REAL) -> None:
+    def __init__(
+        self, find_trigger: Callable[[str], Mapping[str, Any] | None] | None, system: System = REAL
+    ) -> None:
         self._system = system
-        self._find = find
-        self._ready: dict[str, float] = {}
-        """When each Trigger was last seen ready. One that was not ready since then has no entry."""
-        self.doubted: set[FunctionId] = set()
-        """Functions that no events reached at the last look: a list cannot ask for the Triggers of all."""
+        self._find_trigger = find_trigger
+        self._ready_at: dict[str, float] = {}
+        """When each Trigger was last seen ready. The entry is removed when it is seen not ready."""
+        self.unreachable: set[FunctionId] = set()
+        """Functions that received no events at the last check. A list cannot read every Trigger."""
 
-    def undelivered(self, function: FunctionId, *, takes_others: bool = False) -> Undelivered | None:
-        """Return why a function's events do not reach it; None if they do. Raises DependencyUnavailable.
+    def check_delivery(self, function: FunctionId, *, takes_others: bool = False) -> DeliveryProblem | None:
+        """Return why events do not reach a function, or None. Raises DependencyUnavailable.
 
-        `takes_others`: those of others have to reach it as well, which come by the platform's Trigger.
+        `takes_others`: also check the platform's Trigger, which delivers custom events.
         """
         names = [function.name]
         names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
-        found = next(filter(None, map(self._read, names)), None)
-        (self.doubted.add if found else self.doubted.discard)(function)
-        return found
+        problem = next(filter(None, map(self._check_trigger, names)), None)
+        (self.unreachable.add if problem else self.unreachable.discard)(function)
+        return problem
 
-    def held(self, function: FunctionId) -> Undelivered | None:
+    def check_delivery_cached(self, function: FunctionId) -> DeliveryProblem | None:
         """Return why a function's events must not be sent now; None if they may."""
-        if found := self._check(function.name):
-            self.doubted.add(function)
-        return found
+        if problem := self._check_cached(function.name):
+            self.unreachable.add(function)
+        return problem
 
-    def require(self, function: FunctionId) -> None:
+    def require_ready(self, function: FunctionId) -> None:
         """Raise DependencyUnavailable while a function's events must not be sent."""
-        if found := self.held(function):
-            raise DependencyUnavailable(f"events cannot be delivered to {function} yet: {found.why}")
+        if problem := self.check_delivery_cached(function):
+            raise DependencyUnavailable(f"events cannot be delivered to {function} yet: {problem.why}")
 
     def require_subscriptions(self) -> None:
         """Raise DependencyUnavailable while the Broker would drop custom events."""
-        if found := self._check(naming.FOREIGN_EVENTS_TRIGGER):
-            raise DependencyUnavailable(f"custom events cannot be delivered: {found.why}")
+        if problem := self._check_cached(naming.FOREIGN_EVENTS_TRIGGER):
+            raise DependencyUnavailable(f"custom events cannot be delivered: {problem.why}")
 
     def find_unready(self, names: Iterable[str]) -> list[str]:
-        """Return why each of these Triggers is not ready, if so. Raises DependencyUnavailable."""
-        stale = (name for name in names if not self._was_ready(name, KNOWN_SECONDS))
-        return [found.why for found in map(self._read, stale) if found]
+        """Return the reason for each Trigger that is not ready. Raises DependencyUnavailable."""
+        stale = (name for name in names if not self._was_ready(name, TRIGGER_CACHE_SECONDS))
+        return [problem.why for problem in map(self._check_trigger, stale) if problem]
 
-    def survey(self, functions: Iterable[FunctionId], limit: int) -> None:
-        """Update `doubted` for functions that were not checked lately. Raises DependencyUnavailable."""
-        stale = (one for one in functions if not self._was_ready(one.name, SURVEYED_SECONDS))
-        for function in islice((one for one in stale if one not in self.doubted), limit):
-            self.undelivered(function)
+    def refresh(self, functions: Iterable[FunctionId], limit: int) -> None:
+        """Update `unreachable` for functions not checked recently. Raises DependencyUnavailable."""
+        stale = (
+            candidate
+            for candidate in functions
+            if not self._was_ready(candidate.name, TRIGGER_LIST_CACHE_SECONDS)
+        )
+        for function in islice(
+            (candidate for candidate in stale if candidate not in self.unreachable), limit
+        ):
+            self.check_delivery(function)
 
-    def _check(self, name: str) -> Undelivered | None:
-        if self._was_ready(name, KNOWN_SECONDS):
+    def _check_cached(self, name: str) -> DeliveryProblem | None:
+        if self._was_ready(name, TRIGGER_CACHE_SECONDS):
             return None
         try:
-            return self._read(name)
+            return self._check_trigger(name)
         except DependencyUnavailable:
-            if name not in self._ready:
-                return Undelivered(f"cannot read the Trigger {name}", is_cut_off=False)
+            if name not in self._ready_at:
+                return DeliveryProblem(f"cannot read the Trigger {name}", is_cut_off=False)
             # A Trigger that was ready keeps delivering while the API server is unavailable.
-            self._ready[name] = self._system.monotonic()
+            self._ready_at[name] = self._system.monotonic()
             return None
 
     def _was_ready(self, name: str, seconds: float) -> bool:
-        return self._system.monotonic() - self._ready.get(name, -math.inf) < seconds
+        return self._system.monotonic() - self._ready_at.get(name, -math.inf) < seconds
 
-    def _read(self, name: str) -> Undelivered | None:
-        began = self._system.monotonic()
-        found = undelivered(name, self._find(name), self._system.now()) if self._find else None
-        if found:
-            self._ready.pop(name, None)
+    def _check_trigger(self, name: str) -> DeliveryProblem | None:
+        started_at = self._system.monotonic()
+        problem = (
+            trigger_problem(name, self._find_trigger(name), self._system.now())
+            if self._find_trigger
+            else None
+        )
+        if problem:
+            self._ready_at.pop(name, None)
         else:
-            self._ready[name] = began
-        return found
+            self._ready_at[name] = started_at
+        return problem
 
 
-# Watches pending rollouts, so that the decision core continues them or rolls them back.
+# Watches pending rollouts, so that the decision core advances them or rolls them back.
 #
-# Each run lists the Knative Services with the label of a pending rollout. Every replica does so: the second
-# one finds the rollout decided. No state of a rollout is kept in memory.
+# Each run lists the Knative Services that have the pending rollout label. Every replica does this, and the
+# second one finds the rollout already decided. No rollout state is kept in memory.
 #
-# The label goes before the record of that is written, which may fail. So a rollout that leaves the list gets
-# one more look, unless this replica has just changed it; and so does each that the sweep finds in a record.
+# The label is removed before the record is written, and that write can fail. So a rollout that leaves the
+# list is checked once more, unless this replica has just changed it. The same applies to each rollout that
+# the sweep finds in a record.
 
 ROLLOUT_SECONDS: Final = 10.0
 """Interval of the checks of running rollouts."""
@@ -121,21 +134,21 @@ _LOG: Final = logging.getLogger(__name__)
 
 Json = Mapping[str, Any]
 
-_EARLY_SECONDS: Final = 60.0
+_FAST_POLL_WINDOW_SECONDS: Final = 60.0
 """Seconds after the start of a rollout in which it is checked every 0.5 seconds."""
-_OFTEN_SECONDS: Final = 0.5
-_TOGETHER: Final = 8
-"""Rollouts that are carried on at the same time, as each waits for the cluster and the state's storage."""
+_FAST_POLL_SECONDS: Final = 0.5
+_MAX_CONCURRENT_ROLLOUTS: Final = 8
+"""Number of rollouts that advance concurrently. Each waits for the cluster and the state backend."""
 
 
 class ServiceObserver(Protocol):
     """Reads functions' Knative Services. A call takes seconds at most; raises DependencyUnavailable."""
 
-    def pending(self) -> Sequence[Json]:
+    def list_pending_rollouts(self) -> Sequence[Json]:
         """Return the Services with a pending rollout."""
 
-    def functions(self) -> Sequence[FunctionId]:
-        """Return the functions whose Services the platform has made."""
+    def list_functions(self) -> Sequence[FunctionId]:
+        """Return the functions whose Services the platform created."""
 
     def service(self, function: FunctionId) -> Json | None:
         """Return a function's Service; None if there is none."""
@@ -143,8 +156,8 @@ class ServiceObserver(Protocol):
     def pods(self, revision: str) -> Sequence[Json]:
         """Return the pods of a Knative revision."""
 
-    def rest(self, function: FunctionId, revisions: Collection[str]) -> None:
-        """Let revisions keep no pods while nobody calls them."""
+    def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
+        """Let revisions scale to zero while they receive no requests."""
 
     def trigger(self, name: str) -> Json | None:
         """Return a Trigger; None if there is none."""
@@ -154,201 +167,220 @@ class ServiceObserver(Protocol):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Calls:
-    """Calls of one revision."""
+class InvocationCounts:
+    """Invocation counts of one revision."""
 
     total: int
     failed: int
-    """Failed calls among them."""
+    """Number of those invocations that failed."""
 
 
-class CallCounts(Protocol):
-    """Counts calls of revisions by result. A call takes seconds at most."""
+class InvocationMetrics(Protocol):
+    """Counts the invocations of revisions by result. A request takes seconds at most."""
 
-    def calls(self, revision: str) -> Calls:
-        """Return the calls of a Knative revision. Raises DependencyUnavailable."""
+    def invocation_counts(self, revision: str) -> InvocationCounts:
+        """Return the invocation counts of a Knative revision. Raises DependencyUnavailable."""
 
     def backlog(self) -> Mapping[str, int]:
-        """Return the numbers of waiting events of the Triggers with most. Raises DependencyUnavailable."""
+        """Return the largest event backlogs by Trigger. Raises DependencyUnavailable."""
 
     def close(self) -> None:
         """Close all connections."""
 
 
-Obstacle = Callable[[str, str], str]
-"""Returns why no request reaches a function, by its objects' name and its health's path; empty: they do."""
+ReachabilityCheck = Callable[[str, str], str]
+"""Takes a function's object name and health path. Returns why requests do not reach it, or ""."""
 
-Look = Callable[[FunctionId], RolloutObserved | None]
+GetObservation = Callable[[FunctionId], RolloutObserved | None]
 """Returns the status of a function's Knative Service; None if it is unknown. Raises PlatformError."""
 
-Observe = Callable[[FunctionId, RolloutObserved], bool]
+ApplyObservation = Callable[[FunctionId, RolloutObserved], bool]
 """Applies an observed status; returns whether the state has changed. Raises PlatformError."""
 
 
 class RolloutObserver:
     """Reads the state of rollouts from Knative Services and their pods.
 
-    A function is ready when events and requests reach it. That is asked once for each deployment, while it
-    has an instance anyway: later a request might start one.
+    A function is ready when events and requests reach it. This is checked once per deployment, while it has a
+    running instance. A later request could cause a cold start.
     """
 
     def __init__(
         self,
         services: ServiceObserver,
         triggers: FunctionTriggers,
-        obstacle: Obstacle = lambda name, path: "",
+        check_reachability: ReachabilityCheck = lambda name, path: "",
     ) -> None:
         self.services = services
         self._triggers = triggers
-        self._obstacle = obstacle
-        self._reached: dict[str, str] = {}
-        """Number of the deployment that was reached last, by the Service's uid."""
-        self.doubted: set[FunctionId] = set()
-        """Functions whose records may have a rollout although their Services say that it has ended."""
+        self._check_reachability = check_reachability
+        self._verified: dict[str, str] = {}
+        """Number of the last deployment that was verified as reachable, by Service UID."""
+        self.needs_recheck: set[FunctionId] = set()
+        """Functions whose records may still have a rollout that their Services report as ended."""
 
-    def look(self, function: FunctionId) -> RolloutObserved | None:
+    def observe_function(self, function: FunctionId) -> RolloutObserved | None:
         """Return the state of a function's rollout; None if it is not known yet. Raises PlatformError."""
         service = self.services.service(function)
-        return None if service is None else self.seen(service)
+        return None if service is None else self.observe_service(service)
 
-    def is_stale(self, function: FunctionId, seen: RolloutObserved) -> bool:
+    def is_stale(self, function: FunctionId, observation: RolloutObserved) -> bool:
         """Whether the Service has changed since an observation. Raises DependencyUnavailable.
 
-        The number of the deployment cannot tell: an update that was never recorded may have had the same.
+        The deployment number is not enough: an unrecorded update may have had the same number.
         """
-        service = self.services.service(function) if seen.spec_version else None
-        return service is not None and _spec_version(service) != seen.spec_version
+        service = self.services.service(function) if observation.spec_version else None
+        return service is not None and _spec_version(service) != observation.spec_version
 
-    def seen(self, service: Json) -> RolloutObserved | None:
-        """Return the status by `observed`, corrected by the pods of a revision that is not ready."""
-        seen = observed(service)
-        if seen is None:
+    def observe_service(self, service: Json) -> RolloutObserved | None:
+        """Return the result of `service_observation`, corrected by the pods if it is not ready."""
+        observation = service_observation(service)
+        if observation is None:
             return None
-        if seen.ready:
-            return self._reachable(service, seen)
+        if observation.ready:
+            return self._verify_reachable(service, observation)
         created = service["status"].get("latestCreatedRevisionName")
-        return _corrected(seen, self.services.pods(created)) if created and not seen.blocked else seen
+        return (
+            _with_pod_status(observation, self.services.pods(created))
+            if created and not observation.blocked
+            else observation
+        )
 
-    def _reachable(self, service: Json, seen: RolloutObserved) -> RolloutObserved:
-        """Return the status of a revision that Knative calls ready, corrected if nothing reaches it."""
-        name, number = _rollout(service)
+    def _verify_reachable(self, service: Json, observation: RolloutObserved) -> RolloutObserved:
+        """Return the status of a revision that Knative reports as ready, corrected if it is unreachable."""
+        name, number = _rollout_key(service)
         uid = service["metadata"].get("uid", name)
-        if self._reached.get(uid) == number:
-            return seen
-        if why := self._unreached(service, name):
-            return replace(seen, ready=False, cut_off=True, message=f"the function is running, but {why}")
-        self._reached[uid] = number
-        return seen
+        if self._verified.get(uid) == number:
+            return observation
+        if reason := self._unreachable_reason(service, name):
+            return replace(
+                observation, ready=False, cut_off=True, message=f"the function is running, but {reason}"
+            )
+        self._verified[uid] = number
+        return observation
 
-    def _unreached(self, service: Json, name: str) -> str:
-        takes_others = ON in (service["metadata"].get("annotations") or {})
-        if found := self._triggers.undelivered(FunctionId.labelled(service), takes_others=takes_others):
-            return f"it receives no events: {found.why}"
-        # A stranger's program without the wrapper may do anything at this path.
-        if (path := _health_path(service)) and (why := self._obstacle(name, path)):
-            return f"it receives no requests: {why}; run kn-lambda env doctor to check the gateway"
+    def _unreachable_reason(self, service: Json, name: str) -> str:
+        is_subscriber = ON in (service["metadata"].get("annotations") or {})
+        if problem := self._triggers.check_delivery(
+            FunctionId.from_labels(service), takes_others=is_subscriber
+        ):
+            return f"it receives no events: {problem.why}"
+        # A third-party image without the wrapper could do anything at this path.
+        if (path := _health_path(service)) and (reason := self._check_reachability(name, path)):
+            return f"it receives no requests: {reason}; run kn-lambda env doctor to check the gateway"
         return ""
 
 
 class RolloutWatcher:
-    """Continues or rolls back pending rollouts. One run at a time."""
+    """Advances or rolls back pending rollouts. One run at a time."""
 
     def __init__(
         self,
         rollouts: RolloutObserver,
-        observe: Observe,
+        observe: ApplyObservation,
         clock: Callable[[], datetime.datetime],
-        counts: CallCounts | None = None,
+        counts: InvocationMetrics | None = None,
         system: System = REAL,
     ) -> None:
         self._system = system
         self._rollouts = rollouts
         self._observe = observe
         self._clock = clock
-        self._counts = counts
-        self._begun: dict[tuple[str, str], float] = {}
+        self._metrics = counts
+        self._first_seen_at: dict[tuple[str, str], float] = {}
         """Time when each pending rollout was first seen, by Service and deployment number."""
-        self._resting: dict[tuple[str, str], frozenset[str]] = {}
-        """Revisions that were told to keep no pods, likewise."""
+        self._idle_revisions: dict[tuple[str, str], frozenset[str]] = {}
+        """Revisions that were allowed to scale to zero, with the same keys."""
 
-    def pace(self) -> float | None:
-        """Return the seconds until the next run if a rollout has just started; None: the usual interval."""
-        young = any(self._system.monotonic() - at < _EARLY_SECONDS for at in self._begun.values())
-        return _OFTEN_SECONDS if young else None
+    def next_interval(self) -> float | None:
+        """Return a short interval if a rollout has just started, or None for the default interval."""
+        has_new_rollout = any(
+            self._system.monotonic() - at < _FAST_POLL_WINDOW_SECONDS for at in self._first_seen_at.values()
+        )
+        return _FAST_POLL_SECONDS if has_new_rollout else None
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Check all pending rollouts; return how many have changed.
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Check all pending rollouts and return how many changed.
 
-        A failed one is checked again in the next run, and so are the others once `ended` is true. Raises
-        DependencyUnavailable if the Services cannot be listed.
+        A rollout whose check fails is checked again in the next run. So are the remaining ones once
+        `should_stop` returns true. Raises DependencyUnavailable if the Services cannot be listed.
         """
         at = self._clock()
-        pending = self._rollouts.services.pending()
-        services = [*pending, *self._unlisted(pending)]
-        known, now = self._begun, self._system.monotonic()
-        self._begun = {key: known.get(key, now) for key in map(_rollout, pending)}
-        self._resting = {key: names for key, names in self._resting.items() if key in self._begun}
-
-        def carry_on(context: Context, service: Json) -> bool:
-            return not ended() and context.run(self._carry_on, service, at)
-
-        with self._system.executor(_TOGETHER, "rollout") as pool:
-            return sum(pool.map(carry_on, [copy_context() for _ in services], services))
-
-    def _unlisted(self, pending: Sequence[Json]) -> list[Json]:
-        """Return the Services of doubted functions that are not among the pending ones."""
-        doubted, names = self._rollouts.doubted, {service["metadata"]["name"] for service in pending}
-        found = {
-            one: self._rollouts.services.service(one)
-            for one in sorted(doubted.copy(), key=str)
-            if one.name not in names
+        pending = self._rollouts.services.list_pending_rollouts()
+        services = [*pending, *self._services_to_recheck(pending)]
+        first_seen_at, now = self._first_seen_at, self._system.monotonic()
+        self._first_seen_at = {key: first_seen_at.get(key, now) for key in map(_rollout_key, pending)}
+        self._idle_revisions = {
+            key: names for key, names in self._idle_revisions.items() if key in self._first_seen_at
         }
-        own = {one: service for one, service in found.items() if service and _is_of(one, service)}
-        doubted -= found.keys() - own.keys()
-        return [*own.values()]
 
-    def _carry_on(self, service: Json, at: datetime.datetime) -> bool:
-        function = FunctionId.labelled(service)
-        self._rollouts.doubted.add(function)
+        def advance(context: Context, service: Json) -> bool:
+            return not should_stop() and context.run(self._advance_rollout, service, at)
+
+        with self._system.executor(_MAX_CONCURRENT_ROLLOUTS, "rollout") as pool:
+            return sum(pool.map(advance, [copy_context() for _ in services], services))
+
+    def _services_to_recheck(self, pending: Sequence[Json]) -> list[Json]:
+        """Return the Services that need another check and are not pending."""
+        needs_recheck, names = (
+            self._rollouts.needs_recheck,
+            {service["metadata"]["name"] for service in pending},
+        )
+        services = {
+            function: self._rollouts.services.service(function)
+            for function in sorted(needs_recheck.copy(), key=str)
+            if function.name not in names
+        }
+        owned = {
+            function: service
+            for function, service in services.items()
+            if service and _belongs_to(function, service)
+        }
+        needs_recheck -= services.keys() - owned.keys()
+        return [*owned.values()]
+
+    def _advance_rollout(self, service: Json, at: datetime.datetime) -> bool:
+        function = FunctionId.from_labels(service)
+        self._rollouts.needs_recheck.add(function)
         with Isolated("failed to advance a rollout", kl_function=str(function)):
-            if (seen := self._rollouts.seen(service)) is None:
+            if (observation := self._rollouts.observe_service(service)) is None:
                 return False
-            if seen.ready:
-                self._rest(function, service)
-            changed = self._observe(function, replace(self._counted(seen), at=at))
+            if observation.ready:
+                self._scale_down_idle_revisions(function, service)
+            changed = self._observe(function, replace(self._with_invocation_counts(observation), at=at))
             if changed or ROLLOUT not in service["metadata"]["labels"]:
-                self._rollouts.doubted.discard(function)
+                self._rollouts.needs_recheck.discard(function)
             return changed
         return False
 
-    def _rest(self, function: FunctionId, service: Json) -> None:
-        """Let revisions without traffic keep no pods, once: Knative changes nothing of a revision."""
-        resting, key = without_traffic(service), _rollout(service)
-        if resting - self._resting.get(key, frozenset()):
-            self._rollouts.services.rest(function, resting)
-            self._resting[key] = resting
+    def _scale_down_idle_revisions(self, function: FunctionId, service: Json) -> None:
+        """Let revisions without traffic scale to zero. Once is enough: Knative does not reset revisions."""
+        idle, key = revisions_without_traffic(service), _rollout_key(service)
+        if idle - self._idle_revisions.get(key, frozenset()):
+            self._rollouts.services.allow_scale_to_zero(function, idle)
+            self._idle_revisions[key] = idle
 
-    def _counted(self, seen: RolloutObserved) -> RolloutObserved:
-        """Add the counts of a ready revision's calls; without them where they are not available."""
-        if self._counts is None or not seen.ready:
-            return seen
+    def _with_invocation_counts(self, observation: RolloutObserved) -> RolloutObserved:
+        """Add the invocation counts of a ready revision, if they are available."""
+        if self._metrics is None or not observation.ready:
+            return observation
         try:
-            calls = self._counts.calls(seen.revision)
+            counts = self._metrics.invocation_counts(observation.revision)
         except PlatformError as error:
-            extra = {"kl_revision": seen.revision, "kl_error": error.message}
+            extra = {"kl_revision": observation.revision, "kl_error": error.message}
             _LOG.warning("failed to read the invocation metrics of a revision", extra=extra)
-            return seen
-        return replace(seen, calls=calls.total, failed_calls=calls.failed)
+            return observation
+        return replace(observation, calls=counts.total, failed_calls=counts.failed)
 
 
-def _is_of(function: FunctionId, service: Json) -> bool:
-    """Whether a Service has the function's labels: somebody else may have made one of its name."""
+def _belongs_to(function: FunctionId, service: Json) -> bool:
+    """Whether a Service has the function's labels. Another owner may have used the same name."""
     with suppress(KeyError):
-        return FunctionId.labelled(service) == function
+        return FunctionId.from_labels(service) == function
     return False
 
 
-def _rollout(service: Json) -> tuple[str, str]:
+def _rollout_key(service: Json) -> tuple[str, str]:
     """Return the Service's name and the deployment's number, which identify a rollout."""
     metadata = service["metadata"]
     return str(metadata["name"]), str((metadata.get("annotations") or {}).get(NUMBER))
@@ -359,13 +391,16 @@ def _health_path(service: Json) -> str:
     return str(((container.get("readinessProbe") or {}).get("httpGet") or {}).get("path", ""))
 
 
-def without_traffic(service: Json) -> frozenset[str]:
-    """Return the revisions that a Service keeps for durable runs alone."""
-    shares = [(one.get("revisionName"), one.get("percent")) for one in service["status"].get("traffic") or ()]
+def revisions_without_traffic(service: Json) -> frozenset[str]:
+    """Return the revisions that a Service keeps only for durable runs."""
+    shares = [
+        (target.get("revisionName"), target.get("percent"))
+        for target in service["status"].get("traffic") or ()
+    ]
     return frozenset(name for name, _ in shares if name) - {name for name, percent in shares if percent}
 
 
-def observed(service: Json) -> RolloutObserved | None:
+def service_observation(service: Json) -> RolloutObserved | None:
     """Return the status of a Service's newest deployment; None until Knative has processed it.
 
     ConfigurationsReady describes the newest revision, and Ready the traffic too (Knative's
@@ -375,11 +410,14 @@ def observed(service: Json) -> RolloutObserved | None:
     number = (metadata.get("annotations") or {}).get(NUMBER, "")
     if not number.isdigit() or status.get("observedGeneration") != metadata.get("generation"):
         return None
-    conditions = {each["type"]: each for each in status.get("conditions") or ()}
-    whole, made = conditions.get("Ready") or {}, conditions.get("ConfigurationsReady") or {}
-    failed = made.get("status") == "False"
-    since = made.get("lastTransitionTime") if failed else None
-    ready, serving = whole.get("status") == "True", status.get("latestReadyRevisionName", "")
+    conditions = {condition["type"]: condition for condition in status.get("conditions") or ()}
+    ready_condition, configuration_condition = (
+        conditions.get("Ready") or {},
+        conditions.get("ConfigurationsReady") or {},
+    )
+    failed = configuration_condition.get("status") == "False"
+    since = configuration_condition.get("lastTransitionTime") if failed else None
+    ready, serving = ready_condition.get("status") == "True", status.get("latestReadyRevisionName", "")
     if not ready and serving == status.get("latestCreatedRevisionName"):
         serving = ""  # the newest revision was ready before
     return RolloutObserved(
@@ -387,7 +425,7 @@ def observed(service: Json) -> RolloutObserved | None:
         ready=ready,
         revision=serving,
         failed_since=datetime.datetime.fromisoformat(since) if since else None,
-        message=(made if failed else whole).get("message", ""),
+        message=(configuration_condition if failed else ready_condition).get("message", ""),
         blocked=_find_blocked_route(service, conditions),
         spec_version=_spec_version(service),
     )
@@ -398,7 +436,7 @@ def _spec_version(service: Json) -> str:
 
 
 def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> BlockedRoute | None:
-    """Return the older revision that keeps traffic from a ready newest one; None if there is none.
+    """Return the older revision that blocks traffic to a ready newest revision, or None.
 
     Knative does not update a Route that names a failed or missing revision, even at 0 %. The condition's
     message quotes one such revision (serving, pkg/reconciler/route/traffic/errors.go).
@@ -409,13 +447,17 @@ def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> Blocke
     newest = status.get("latestReadyRevisionName", "")
     names = (target.get("revisionName", newest) for target in service["spec"].get("traffic") or ())
     failed = next((name for name in names if name != newest and f'"{name}"' in routes.get("message", "")), "")
-    shares = (one.get("percent") or 0 for one in status.get("traffic") or () if one["revisionName"] == newest)
+    shares = (
+        target.get("percent") or 0
+        for target in status.get("traffic") or ()
+        if target["revisionName"] == newest
+    )
     return (
         BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(shares)) if failed else None
     )
 
 
-def _corrected(seen: RolloutObserved, pods: Sequence[Json]) -> RolloutObserved:
+def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> RolloutObserved:
     """Return the status of a revision that is not ready, corrected by its pods.
 
     Knative reads pods only when their Deployment changes (serving,
@@ -423,10 +465,10 @@ def _corrected(seen: RolloutObserved, pods: Sequence[Json]) -> RolloutObserved:
     progress deadline, 600 seconds by default. And it reports an unschedulable pod as failed at once, although
     a node may be starting.
     """
-    if failures := [found for pod in pods if (found := failure(pod))]:
+    if failures := [problem for pod in pods if (problem := pod_failure(pod))]:
         first = min(failures)
-        return replace(seen, failed_since=first.since, final=first.is_final, message=first.why)
-    if homeless := next((text for pod in pods if (text := without_node(pod))), ""):
-        return replace(seen, failed_since=None, message=homeless)
+        return replace(observation, failed_since=first.since, final=first.is_final, message=first.why)
+    if scheduling_problem := next((text for pod in pods if (text := unschedulable_reason(pod))), ""):
+        return replace(observation, failed_since=None, message=scheduling_problem)
     starting = any("deletionTimestamp" not in pod.get("metadata", {}) for pod in pods)
-    return replace(seen, failed_since=None, message="") if starting else seen
+    return replace(observation, failed_since=None, message="") if starting else observation

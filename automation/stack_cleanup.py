@@ -1,13 +1,12 @@
-"""Checks all functions' stacks: removes those deleted 24 hours ago, reports lost builds, and has code kept.
+"""Periodic maintenance of all function stacks.
 
-It also renews durable functions whose events go elsewhere than the settings say, as after an upgrade, and
-has rollouts looked at whose last step a killed replica did not record.
+It removes the stacks of functions deleted 24 hours ago, reports lost builds, and retains revision code. It
+updates durable functions whose event URL differs from the settings, as after an upgrade. It also schedules a
+check of rollouts whose last step a killed replica did not record.
 
-Expired approvals are found by object name within a minute; the hourly round catches the rest.
-
-A stack that needs no further work is read again only after it has changed, which the list of stacks shows.
-
-A lost build is reported to the broker as its monitor would do, so that metrics and subscribers get the event.
+Expired approvals are found by object name within a minute, and the hourly run catches the rest. A stack that
+needs no further work is read again only after the stack list shows that it changed. A lost build is reported
+to the Broker as its monitor would report it, so that metrics and subscribers get the event.
 """
 
 import datetime
@@ -17,109 +16,113 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from automation.builds.unreported import lost
+from automation.builds.unreported import lost_build_event
 from automation.events.model import FunctionId
 from automation.functions import access, approvals, deployments
 from automation.functions.program import START_EVENTS, start_events_url
-from automation.functions.state import DriftHeal, FunctionState, InternalStimulus, Phase, TombstoneExpired
-from automation.parts import Parts
+from automation.functions.state import DriftHeal, FunctionState, Observation, Phase, TombstoneExpired
+from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated
-from automation.ports import Listed
+from automation.ports import StackEntry
 
 EXPIRY_SECONDS: Final = 30.0
 """Interval of the checks for expired approvals, if there are approval rules."""
 
 CLEANUP_SECONDS: Final = 3600.0
-"""How often tombstones and lost builds are looked for, in all functions' stacks."""
+"""Interval between scans of all function stacks for tombstones and lost builds."""
 
-_MISSED: Final = datetime.timedelta(hours=1)
-"""Period in which expired approvals are found by name; a full round finds older ones."""
+_EXPIRY_LOOKBACK: Final = datetime.timedelta(hours=1)
+"""Period in which expired approvals are found by name. A full run finds older ones."""
 
 _LOG: Final = logging.getLogger(__name__)
 
 
 class StackCleanup:
-    """Goes through the stacks. One run at a time, in one thread."""
+    """Scans the stacks. One run at a time, in one thread."""
 
     def __init__(
         self,
-        parts: Parts,
-        apply: Callable[[FunctionId, InternalStimulus], bool],
+        deps: Dependencies,
+        apply: Callable[[FunctionId, Observation], bool],
         expire: Callable[[FunctionId], bool],
     ) -> None:
-        self._parts = parts
+        self._deps = deps
         self._apply = apply
         self._expire = expire
-        self._expired_until = parts.clock() - _MISSED
-        self._settled: dict[str, str] = {}
-        """Stacks that need no further work, with their marks at that time."""
+        self._expired_until = deps.clock() - _EXPIRY_LOOKBACK
+        self._up_to_date: dict[str, str] = {}
+        """Stacks that need no further work, with their change markers at that time."""
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Remove stacks of deleted functions and report lost builds; return how many.
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Remove the stacks of deleted functions and report lost builds. Return how many.
 
-        A stack that cannot be changed waits for the next run, and so do the others once `ended` is true.
-        Raises PlatformError if stacks or Jobs cannot be listed.
+        A stack that cannot be changed waits for the next run. So do the remaining ones once `should_stop`
+        returns true. Raises PlatformError if stacks or Jobs cannot be listed.
         """
-        now = self._parts.clock()
-        jobs = self._parts.builds.job_names()
-        before, self._settled = self._settled, {}
+        now = self._deps.clock()
+        jobs = self._deps.builds.job_names()
+        previous, self._up_to_date = self._up_to_date, {}
         swept = 0
-        for stack in itertools.takewhile(lambda _: not ended(), self._parts.stacks.listed()):
-            if stack.mark and before.get(stack.name) == stack.mark:
-                self._settled[stack.name] = stack.mark
+        for stack in itertools.takewhile(lambda _: not should_stop(), self._deps.stacks.list_stacks()):
+            if stack.mark and previous.get(stack.name) == stack.mark:
+                self._up_to_date[stack.name] = stack.mark
             else:
-                swept += self._tried(stack.name, partial(self._sweep, stack, now, jobs))
+                swept += self._run_isolated(stack.name, partial(self._sweep, stack, now, jobs))
         return swept
 
-    def expire(self, ended: Callable[[], bool] = lambda: False) -> int:
+    def expire_approvals(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Record the approvals that have expired since the last run; return how many.
 
         One that cannot be recorded waits for the next run. Raises DependencyUnavailable if they cannot be
         listed.
         """
-        now = self._parts.clock()
-        functions = self._parts.plans.expired(max(self._expired_until, now - _MISSED), now)
+        now = self._deps.clock()
+        functions = self._deps.plans.expired(max(self._expired_until, now - _EXPIRY_LOOKBACK), now)
         self._expired_until = now
         expire = self._expire
-        return sum(self._tried(one.stack, partial(expire, one)) for one in functions if not ended())
+        return sum(
+            self._run_isolated(function.stack, partial(expire, function))
+            for function in functions
+            if not should_stop()
+        )
 
-    def _tried(self, stack: str, change: Callable[[], bool]) -> bool:
+    def _run_isolated(self, stack: str, change: Callable[[], bool]) -> bool:
         with Isolated("failed to clean up a stack", kl_stack=stack):
             return change()
         return False
 
-    def _sweep(self, stack: Listed, now: datetime.datetime, jobs: frozenset[str]) -> bool:
-        parts, kept = self._parts, self._parts.kept_code.hashes(stack.name)
-        snapshot = parts.stacks.outputs(stack.name)
+    def _sweep(self, stack: StackEntry, now: datetime.datetime, jobs: frozenset[str]) -> bool:
+        deps, retained_hashes = self._deps, self._deps.revision_code.hashes(stack.name)
+        snapshot = deps.stacks.outputs(stack.name)
         if (state := snapshot.state()) is None:
             return False
-        is_forgotten = state.parked is None and deployments.is_forgotten(state, now)
-        parts.directory.remember(stack, state)  # so that lists need not read it
-        parts.kept_code.settle(state, kept, forgotten=is_forgotten)
-        if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, parts.settings):
+        is_forgotten = state.parked is None and deployments.is_tombstone_expired(state, now)
+        deps.function_list.cache_summary(stack, state)  # so that lists do not have to read it
+        deps.revision_code.reconcile(state, retained_hashes, forgotten=is_forgotten)
+        if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, deps.settings):
             self._apply(state.function, DriftHeal(renew=True))
         if state.rollout or access.needs_probe(state):
-            parts.rollouts.doubted.add(state.function)
-        unsent = parts.outbox is not None and parts.outbox.found(stack.name, state, now)
-        if not unsent and _is_settled(state):
-            self._settled[stack.name] = stack.mark
+            deps.rollouts.needs_recheck.add(state.function)
+        has_unsent_events = deps.outbox is not None and deps.outbox.schedule_abandoned(stack.name, state, now)
+        if not has_unsent_events and _is_settled(state):
+            self._up_to_date[stack.name] = stack.mark
             return False
-        present = approvals.with_expiry(state, now)
-        if present is not state and self._expire(state.function):
+        current = approvals.with_expiry(state, now)
+        if current is not state and self._expire(state.function):
             return True
-        if present.parked:
-            parts.plans.note(state.function, present.parked)
-        if report := lost(state, now, jobs):
-            parts.builds.report(report)
+        if current.parked:
+            deps.plans.add(state.function, current.parked)
+        if report := lost_build_event(state, now, jobs):
+            deps.builds.report(report)
             _LOG.warning(
                 "reported the result of an unreported build", extra={"kl_function": str(state.function)}
             )
             return True
         # A function's last events are sent before its stack is removed.
-        return not unsent and is_forgotten and self._apply(state.function, TombstoneExpired())
+        return not has_unsent_events and is_forgotten and self._apply(state.function, TombstoneExpired())
 
 
 def _is_settled(state: FunctionState) -> bool:
     """Whether a stack needs no work until its function changes."""
-    waits = state.parked is not None or (state.build is not None and state.build.is_live)
-    return not waits and state.phase is not Phase.ABSENT and state.deleted_at is None
+    has_pending_work = state.parked is not None or (state.build is not None and state.build.is_live)
+    return not has_pending_work and state.phase is not Phase.ABSENT and state.deleted_at is None

@@ -1,4 +1,4 @@
-"""Threads and places in them, shared fairly among third parties, and counts that threads share."""
+"""Thread pools and slots that tenants share fairly, and thread-safe counters."""
 
 import asyncio
 from collections import Counter
@@ -8,147 +8,148 @@ from typing import Final, Generic, TypeVar
 from automation.errors import DependencyUnavailable, Saturated
 from state_storage.system import REAL, System
 
-# Places for the work of third parties. Each gets at most half of what is free, and holds up nobody else.
+# Slots for the work of tenants. Each tenant gets at most half of the free slots, so it cannot block others.
 
-_Place = TypeVar("_Place", bound=Hashable)
+_Key = TypeVar("_Key", bound=Hashable)
 
 
-class FairSemaphore(Generic[_Place]):
-    """Who waits for a place gets it from who leaves one. Thread-safe."""
+class FairSemaphore(Generic[_Key]):
+    """A semaphore that hands released slots directly to waiters. Thread-safe."""
 
-    def __init__(self, places: int, system: System = REAL) -> None:
-        self._places = places
-        self._taken = Counter[str]()
-        self._waiting: dict[str, dict[_Place, None]] = {}
-        """Who waits, by third party; the first came first."""
+    def __init__(self, slots: int, system: System = REAL) -> None:
+        self._slots = slots
+        self._in_use = Counter[str]()
+        self._waiting: dict[str, dict[_Key, None]] = {}
+        """Waiters by tenant, in arrival order."""
         self._lock = system.lock()
 
-    def __contains__(self, waiting: _Place) -> bool:
-        """Return whether somebody waits."""
+    def __contains__(self, waiter: _Key) -> bool:
+        """Return whether a waiter is queued."""
         with self._lock:
-            return any(waiting in group for group in self._waiting.values())
+            return any(waiter in group for group in self._waiting.values())
 
-    def taken(self, third_party: str) -> int:
-        """Return how many places a third party has."""
+    def slots_in_use(self, tenant: str) -> int:
+        """Return how many slots a tenant holds."""
         with self._lock:
-            return self._taken[third_party]
+            return self._in_use[tenant]
 
     def acquire(self, third_party: str) -> bool:
-        """Take a place, if there is one."""
+        """Take a slot, if one is available."""
         with self._lock:
-            return self._acquired(third_party)
+            return self._try_acquire(third_party)
 
-    def acquire_or_wait(self, third_party: str, who: _Place) -> bool:
-        """Take a place, if there is one; else `release` gives one to this waiting one, in its turn."""
+    def acquire_or_wait(self, tenant: str, waiter: _Key) -> bool:
+        """Take a slot if one is available. Otherwise queue the waiter, and `release` admits it later."""
         with self._lock:
-            if self._acquired(third_party):
+            if self._try_acquire(tenant):
                 return True
-            self._waiting.setdefault(third_party, {})[who] = None
+            self._waiting.setdefault(tenant, {})[waiter] = None
             return False
 
-    def release(self, third_party: str) -> list[tuple[str, _Place]]:
-        """Leave a place; return who has waited and has one now, after their third parties."""
+    def release(self, third_party: str) -> list[tuple[str, _Key]]:
+        """Release a slot. Return the waiters that now hold one, as (tenant, waiter) pairs."""
         with self._lock:
-            self._taken[third_party] -= 1
-            if not self._taken[third_party]:
-                del self._taken[third_party]
+            self._in_use[third_party] -= 1
+            if not self._in_use[third_party]:
+                del self._in_use[third_party]
             admitted = []
             while self._waiting:
-                fewest = min(self._waiting, key=self._taken.__getitem__)
-                if not self._acquired(fewest):
+                next_tenant = min(self._waiting, key=self._in_use.__getitem__)
+                if not self._try_acquire(next_tenant):
                     break
-                group = self._waiting[fewest]
-                who = next(iter(group))
-                del group[who]
+                group = self._waiting[next_tenant]
+                waiter = next(iter(group))
+                del group[waiter]
                 if not group:
-                    del self._waiting[fewest]
-                admitted.append((fewest, who))
+                    del self._waiting[next_tenant]
+                admitted.append((next_tenant, waiter))
             return admitted
 
-    def _acquired(self, third_party: str) -> bool:
-        if self._taken[third_party] >= self._places - self._taken.total():
+    def _try_acquire(self, tenant: str) -> bool:
+        if self._in_use[tenant] >= self._slots - self._in_use.total():
             return False
-        self._taken[third_party] += 1
+        self._in_use[tenant] += 1
         return True
 
 
-class Counts(Generic[_Place]):
-    """Counts from any thread; those of `known` are there from the start."""
+class ThreadSafeCounter(Generic[_Key]):
+    """A counter for use from any thread. The keys in `known` start at zero."""
 
-    def __init__(self, known: Iterable[_Place] = (), system: System = REAL) -> None:
+    def __init__(self, known: Iterable[_Key] = (), system: System = REAL) -> None:
         self._counts = Counter(dict.fromkeys(known, 0))
         self._lock = system.lock()
 
-    def add(self, what: _Place) -> None:
-        """Count one more."""
+    def add(self, key: _Key) -> None:
+        """Increment a key's count."""
         with self._lock:
-            self._counts[what] += 1
+            self._counts[key] += 1
 
-    def __call__(self) -> dict[_Place, int]:
-        """Return the present counts."""
+    def __call__(self) -> dict[_Key, int]:
+        """Return the current counts."""
         with self._lock:
             return dict(self._counts)
 
 
-# Threads for questions that take their time, so that readers delay nothing else.
+# Threads for slow queries, so that readers do not delay other work.
 
-READERS: Final = 4
+READER_THREADS: Final = 4
 """Calls that run in parallel."""
 
 MAX_WAITING: Final = 64
-"""Most running and waiting calls of one third party; further ones are refused."""
+"""Maximum number of running and queued calls per tenant. Further calls are rejected."""
 
-_ENDING: Final = "the control plane is shutting down; retry the request"
+_SHUTDOWN_MESSAGE: Final = "the control plane is shutting down; retry the request"
 _T = TypeVar("_T")
 
 
 class BoundedExecutor:
-    """Runs blocking calls in a few threads, with a bounded queue. For one event loop.
+    """Runs blocking calls in a few threads, with a bounded queue. Use it from one event loop.
 
-    `limit` is for one third party; with others there are at most twice as many calls. `what` describes the
-    running ones in the error text.
+    `limit` applies to one tenant. All tenants together have at most twice as many calls. `what` describes the
+    running calls in the error message.
     """
 
     def __init__(
         self,
-        threads: int = READERS,
+        threads: int = READER_THREADS,
         limit: int = MAX_WAITING,
         what: str = "read requests are in progress",
         system: System = REAL,
     ) -> None:
         self._pool = system.executor(threads, "reader")
         self._limit = limit
-        self._what = what
-        self._places = FairSemaphore[None](2 * limit, system)
+        self._description = what
+        self._slots = FairSemaphore[None](2 * limit, system)
         self._is_closed = False
 
-    async def run(self, call: Callable[[], _T], third_party: str = "") -> _T:
+    async def run(self, call: Callable[[], _T], tenant: str = "") -> _T:
         """Return the call's result. Raises Saturated if too many calls wait, and any error of the call."""
-        if not self._places.acquire(third_party):
-            count = self._places.taken(third_party)
-            raise Saturated(f"{count} {self._what}, which is the limit; retry later")
+        if not self._slots.acquire(tenant):
+            count = self._slots.slots_in_use(tenant)
+            raise Saturated(f"{count} {self._description}, which is the limit; retry later")
         try:
             future = self._pool.submit(call)
         except RuntimeError as error:
-            self._places.release(third_party)
-            raise DependencyUnavailable(_ENDING) from error
-        answer = asyncio.wrap_future(future)
-        answer.add_done_callback(lambda future: self._answered(future, third_party))
+            self._slots.release(tenant)
+            raise DependencyUnavailable(_SHUTDOWN_MESSAGE) from error
+        result = asyncio.wrap_future(future)
+        result.add_done_callback(lambda future: self._on_done(future, tenant))
         try:
-            return await asyncio.shield(answer)
+            return await asyncio.shield(result)
         except (RuntimeError, asyncio.CancelledError) as error:
-            # It never began, or threads that it needs have ended. Else it is the caller who waits no more.
-            if self._is_closed and answer.done():
-                raise DependencyUnavailable(_ENDING) from error
+            # The call never started, or threads that it needs have stopped. Otherwise the caller was
+            # cancelled.
+            if self._is_closed and result.done():
+                raise DependencyUnavailable(_SHUTDOWN_MESSAGE) from error
             raise
 
     def close(self) -> None:
-        """Cancel waiting calls, and accept no more."""
+        """Cancel queued calls and stop accepting new ones."""
         self._is_closed = True
         self._pool.shutdown(wait=False, cancel_futures=True)
 
-    def _answered(self, future: asyncio.Future[_T], third_party: str) -> None:
-        # A thread goes on after its caller was cancelled, so the call counts until the thread has ended.
-        self._places.release(third_party)
+    def _on_done(self, future: asyncio.Future[_T], tenant: str) -> None:
+        # A thread keeps running after its caller is cancelled, so the call counts until it finishes.
+        self._slots.release(tenant)
         if not future.cancelled():
             future.exception()

@@ -22,7 +22,7 @@ from typing import Any, Final
 
 from automation.adapters.s3 import S3Store
 from automation.builds import preparation
-from automation.ports import Source
+from automation.ports import ObjectLocation
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from automation.source.code import Code
@@ -128,7 +128,7 @@ class Maker:
 
     def make(self, parser: str) -> int:
         """Make the context of a parser and store it; return the bytes of its code."""
-        code = self.store.read(Source(bucket=CODE, key=f"{parser}/"))
+        code = self.store.load(ObjectLocation(bucket=CODE, key=f"{parser}/"))
         made = self._assembled(code)
         with made.archive:
             self.store.put_context(f"build-context/{parser}/context.tar.gz", made.archive)
@@ -148,7 +148,7 @@ def big(url: str) -> dict[str, float]:
     maker = Maker(url)
     # S3 has had the hashes of its objects since they were uploaded; the local store takes those of files that
     # were put into its folder when it is first asked for them, half a second for 200 MB.
-    maker.store.read(Source(bucket=CODE, key="big/"))
+    maker.store.load(ObjectLocation(bucket=CODE, key="big/"))
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     began, cpu = time.perf_counter(), time.process_time()
     size = maker.make("big")

@@ -15,7 +15,7 @@ from typing import Final
 import psutil
 
 from automation.adapters.s3 import S3Objects
-from automation.durable.journal import JOURNALS, Due, Journal
+from automation.durable.journal import JOURNALS, Journal, Timer
 from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
 from benchmarks.measure import Measured, options, percentiles, publish
 from tests.automation.durable.handlers import begun, until
@@ -87,7 +87,7 @@ def on_time(waiting: int, due: int) -> Measured:
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         for number in range(waiting):
             at = int((now + chance.uniform(3600, MONTH)) * 1000)
-            _store(Path(folder), Due(at, f"later{number}", "gone").key)
+            _store(Path(folder), Timer(at, f"later{number}", "gone").key)
         moment = time.time() + 2 * SOON_SECONDS
         for run in runs:
             running.begin(run, steps=1, until=moment)
@@ -95,7 +95,7 @@ def on_time(waiting: int, due: int) -> Measured:
         late = [_lateness(Path(folder), run) for run in runs]
         journal = Journal(S3Objects(over_s3(running.storage)))
         began = time.perf_counter()
-        found = sum(1 for _ in journal.due(time.time(), time.time() - 3600))
+        found = sum(1 for _ in journal.due_timers(time.time(), time.time() - 3600))
         listing = time.perf_counter() - began
         journal.close()
     return {"on_time_ms": percentiles(late), "listing": {"ms": round(listing * 1000), "keys": found}}
@@ -142,7 +142,7 @@ def _wake(folder: Path, runs: Iterable[str]) -> float:
         _store(folder, f"{JOURNALS}{run}/{0:08d}", Entry(BEGUN, time.time(), data).dumps())
     moment = time.time() + SOON_SECONDS
     for run in runs:
-        _store(folder, Due(int(moment * 1000), run, "gone").key)
+        _store(folder, Timer(int(moment * 1000), run, "gone").key)
     return moment
 
 

@@ -112,7 +112,7 @@ async def _measure(sizes: Sequence[int], settings: Mapping[str, str], bench: Ben
     automation = create(read(service_environment(bench.addresses, 0) | dict(settings)).automation)
     results, exist = Measured(), 1
     try:
-        for one in automation.periodic_tasks.rounds:  # until the template's rollout is over, and recorded
+        for one in automation.periodic_tasks.tasks:  # until the template's rollout is over, and recorded
             await asyncio.sleep(1)
             await _spent(one, watched)
         for size in sizes:
@@ -127,7 +127,7 @@ async def _measure(sizes: Sequence[int], settings: Mapping[str, str], bench: Ben
 async def _idle(automation: Automation, watched: Watched) -> Measured:
     """Do twice what is done by itself, and reckon an hour of it from the second time."""
     hourly, cpu, each = Requests(), 0.0, {}
-    for one in automation.periodic_tasks.rounds:
+    for one in automation.periodic_tasks.tasks:
         began = time.monotonic()
         first, _ = await _spent(one, watched)
         if one.name == "drift":

@@ -23,7 +23,7 @@ from typing import Any, Final
 
 from automation.builds import preparation
 from automation.source import build_context
-from automation.source.code import held
+from automation.source.code import in_memory
 from automation.source.language_versions import Toolchain
 from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import options, publish
@@ -135,11 +135,11 @@ def _soon_at_rest(service: Manifest) -> Manifest:
 def lay_out(folder: Path) -> dict[str, Path]:
     """Write the build contexts, as the service makes them, and that of the plain server."""
     for language, files in CODE.items():
-        code = held(files)
+        code = in_memory(files)
         tools = Toolchain(
             base_image=f"localhost/tests/{language}", run_image="localhost/tests/python", runtime=language
         )
-        wrapper = preparation.read(ROOT / "runtimes" / language / "wrapper")
+        wrapper = preparation.read_wrapper(ROOT / "runtimes" / language / "wrapper")
         made = build_context.assemble(
             code, build_context.Runtime(wrapper=wrapper, tools=tools), build_context.detect(code)
         )

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Mapping
 from typing import Any, Final
 
-from automation.functions.texts import kind
+from automation.functions.texts import short_event_type
 
 _OWN: Final[Mapping[str, tuple[str, str]]] = {
     "command.function.rollback": ("rollback", "revision"),
@@ -22,7 +22,7 @@ _OWN: Final[Mapping[str, tuple[str, str]]] = {
 def command_of(event: Mapping[str, Any]) -> str:
     """Return the command that sends this event, without `kn-lambda` itself."""
     data = dict(event.get("data") or {})
-    command, field = _OWN.get(kind(event["type"]), ("", ""))
+    command, field = _OWN.get(short_event_type(event["type"]), ("", ""))
     reason = data.pop("reason", None) if command.startswith(("rollback", "promote", "delete")) else None
     value = data.pop(field, None)
     trial = ["--trial", str(data.pop("trial"))] if command == "promote" and "trial" in data else []

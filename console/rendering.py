@@ -91,7 +91,7 @@ def _you(context: Context, name: str | None) -> str | None:
 
 def _shared(revision: Mapping[str, Any], found: Mapping[str, Any]) -> tuple[int, int] | None:
     """Return a revision's number and its share of the traffic in percent; None if it has none."""
-    percent = texts.traffic(found, revision)
+    percent = texts.traffic_percent(found, revision)
     return (revision["revision"], percent) if percent else None
 
 
@@ -112,8 +112,8 @@ _ENVIRONMENT.filters.update(
     when=times.when,
     age=times.when,
     ahead=times.ahead,
-    awaited=texts.awaited,
-    far=texts.progress,
+    awaited=texts.describe_wait,
+    far=texts.format_progress,
     span=times.span,
     took=run_steps.took,
     clock=times.clock,
@@ -124,13 +124,13 @@ _ENVIRONMENT.filters.update(
     sentence=_sentence,
     shared=_shared,
     you=_you,
-    reasoned=texts.change,
-    commit=texts.commit,
+    reasoned=texts.change_reason,
+    commit=texts.format_commit,
     moment=times.full,
     digest=_digest,
     json=_json,
     lines=_lines,
-    kind=texts.kind,
+    kind=texts.short_event_type,
     command_line=command_of,
     quoted=shlex.quote,
     tuple=tuple,
@@ -140,17 +140,17 @@ _ENVIRONMENT.filters.update(
     run_error=failed_calls.message_of,
 )
 _ENVIRONMENT.globals.update(
-    answer=texts.answer,
+    answer=texts.describe_callback_response,
     asset=address,
     chart_of_hours=graphs.hours,
     count=graphs.count,
-    deed=texts.deed,
+    deed=texts.describe_revision_change,
     differences=texts.differences,
-    intention=texts.intention,
+    intention=texts.describe_intent,
     of_letter=letter_texts,
     program="kn-lambda",
     promotions=status.promotions,
-    standing=texts.standing,
-    traffic=texts.traffic,
-    wanted=texts.wanted,
+    standing=texts.describe_revision_traffic,
+    traffic=texts.traffic_percent,
+    wanted=texts.describe_pending_intent,
 )

@@ -19,7 +19,7 @@ def when(moment: str | None) -> str:
         return ""
     now = datetime.datetime.now(datetime.UTC)
     return Markup('<time datetime="{0}" title="{1}">{2}</time>').format(
-        moment, full(moment), texts.when(moment, now)
+        moment, full(moment), texts.format_past_time(moment, now)
     )
 
 
@@ -37,7 +37,7 @@ def ahead(moment: str) -> str:
     """Return an element with a time to come, as `when` does."""
     now = datetime.datetime.now(datetime.UTC)
     return Markup('<time datetime="{0}" title="{1}">{2}</time>').format(
-        moment, full(moment), texts.ahead(moment, now)
+        moment, full(moment), texts.format_future_time(moment, now)
     )
 
 
@@ -55,7 +55,7 @@ def clock(moment: str) -> str:
 
 def duration(milliseconds: float) -> str:
     """Format a duration in milliseconds."""
-    return texts.seconds(milliseconds / 1000)
+    return texts.format_duration(milliseconds / 1000)
 
 
 def span(value: float) -> str:
@@ -63,4 +63,4 @@ def span(value: float) -> str:
     for unit, name in ((DAY, "days"), (HOUR, "hours"), (MINUTE, "min")):
         if value >= 2 * unit:
             return f"{value / unit:.0f} {name}"
-    return texts.seconds(value)
+    return texts.format_duration(value)

@@ -15,7 +15,7 @@ from typing import Any, Final
 from automation.adapters import function_stacks, registries
 from automation.adapters.s3 import S3Store
 from automation.background.drift import Restorer
-from automation.builds.kept_code import KeptCode
+from automation.builds.kept_code import RevisionCodeStore
 from automation.errors import FunctionUnknown, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
@@ -65,13 +65,13 @@ def plans(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
     engine, store, registry = function_stacks.create(settings), S3Store(settings), registries.create(settings)
     restorer = Restorer(
         lambda function: records.read(engine, function).state,
-        KeptCode(store, settings),
+        RevisionCodeStore(store, settings),
         differences=_all_gone,
         apply=lambda function, stimulus: None,  # it only plans
         repository=settings.image_repository,
         look=lambda function: None,
         triggers=FunctionTriggers(None),
-        has_image=registry.has,
+        has_image=registry.has_image,
         jobs=frozenset,
     )
 

@@ -5,8 +5,8 @@ from typing import Final
 
 from automation.adapters import function_stacks
 from automation.errors import PlatformError
-from automation.events.model import IDENTIFIED, FunctionId
-from automation.function_stacks.function_list import states
+from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.function_stacks.function_list import read_states
 from automation.functions import public
 from automation.settings import AutomationSettings
 from components.manifests.service import NAME as SERVICE
@@ -28,7 +28,7 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         return
     namespace = declared["metadata"]["namespace"]
     mappings = list_domain_mappings(cluster, namespace)
-    stacks = sorted({FunctionId.labelled(one).stack for one in mappings if _belongs_to_function(one)})
+    stacks = sorted({FunctionId.from_labels(one).stack for one in mappings if _belongs_to_function(one)})
     if not stacks:
         return
     secrets = [one for one in manifests if one["kind"] == "Secret"]
@@ -51,7 +51,7 @@ def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[F
     """Return the functions of these stacks that need a new build. Raises PlatformError and ValueError."""
     engine = function_stacks.create(settings)
     try:
-        recorded = filter(None, states(engine, stacks, len(stacks)))
+        recorded = filter(None, read_states(engine, stacks, len(stacks)))
         return [state.function for state in recorded if public.has_outdated_wrapper(state)]
     finally:
         engine.close(0)
@@ -59,4 +59,4 @@ def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[F
 
 def _belongs_to_function(mapping: Manifest) -> bool:
     labels = mapping["metadata"].get("labels", {})
-    return all(name in labels for name in IDENTIFIED.split(","))
+    return all(name in labels for name in HAS_FUNCTION_LABELS.split(","))

@@ -17,13 +17,17 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from automation.events.configuration import MIXED, NEW, Configuration
+from automation.events.configuration import (
+    MIXED_EVENT_CONFIGURATION,
+    NEW_FUNCTION_CONFIGURATION,
+    Configuration,
+)
 from automation.events.field_readers import Fields
-from automation.events.function_spec import requests
-from automation.logs.lines import read
+from automation.events.function_spec import http_settings
+from automation.logs.lines import parse_message
 from automation.source import go, language_versions, languages, monorepos, nodejs, python
-from automation.source.code import held
-from automation.source.go import GO_FOLDER, GO_MAIN, Place
+from automation.source.code import in_memory
+from automation.source.go import GO_FOLDER, GO_MAIN, HandlerLocation
 from automation.source.handler_code import reads_envelope
 from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
@@ -94,7 +98,7 @@ def serving(
 def _says_http(spec: Mapping[str, Any]) -> bool:
     """Return whether a specification has its handler answer requests. Raises CommandError."""
     fields = Fields(spec, [], "spec")
-    said = requests(fields)
+    said = http_settings(fields)
     if fields.problems:
         raise CommandError("\n".join(map(str, fields.problems)), Exit.MISUSED)
     return bool(said)
@@ -167,11 +171,11 @@ def _program(
     """
     files = files_of(folder, named)
 
-    code = held({name: path.read_bytes() for name, path in files.items()})
+    code = in_memory({name: path.read_bytes() for name, path in files.items()})
     around = beside(folder, files.values())
     try:
         detected = languages.detect(code, None, named)
-        called = detected.called(code)
+        called = detected.name_for_wrapper(code)
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
             raise CommandError(
@@ -180,7 +184,7 @@ def _program(
                 Exit.MISUSED,
             )
         makers: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
-        makers = {languages.GO.name: go.files, languages.NODEJS.name: nodejs.files}
+        makers = {languages.GO.name: go.generate_files, languages.NODEJS.name: nodejs.generate_files}
         # Other than slim images, this machine may have what packages from repositories need.
         image = language_versions.IMAGES[language].removesuffix("-slim")
         if detected.language is languages.NODEJS:
@@ -189,20 +193,24 @@ def _program(
         entry, own = detected.entry, code
         if around.is_needed and detected.language is languages.GO:
             files = joined(folder, contents_of(folder, named), around, place).files
-            code = held({name: path.read_bytes() for name, path in files.items()})
-            entry = f"{monorepos.folder_of(code)}/{entry}"
+            code = in_memory({name: path.read_bytes() for name, path in files.items()})
+            entry = f"{monorepos.function_folder(code)}/{entry}"
         elif detected.language is languages.GO and languages.GO.manifest not in code:  # as builds do
             (place / "go.mod").write_bytes(go.GO_MOD)
             files, code = {**files, "go.mod": place / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
-        handler, build = makers.get(language, python.files)(code, tools, entry, called)
+        handler, build = makers.get(language, python.generate_files)(code, tools, entry, called)
     except (languages.UnknownLanguage, InvalidManifest) as error:
         raise CommandError(str(error), Exit.MISUSED) from error
-    handler = detected.marked(handler)
-    new = MIXED if reads_envelope(own, detected.entry, handler) else NEW
+    handler = detected.with_web_prefix(handler)
+    new = (
+        MIXED_EVENT_CONFIGURATION
+        if reads_envelope(own, detected.entry, handler)
+        else NEW_FUNCTION_CONFIGURATION
+    )
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
         report(f"compiling {folder.name}")
-        return [_compiled(files, place, wrapper, go.place_of(code, entry), build)], handler, new
+        return [_compiled(files, place, wrapper, go.locate_handler(code, entry), build)], handler, new
     if not (place / "wrapper").exists():  # The wrapper loads the code from its own folder.
         shutil.copytree(wrapper, place / "wrapper")
         (place / "code").symlink_to(folder)
@@ -229,7 +237,7 @@ def _copy(files: Mapping[str, Path], target: Path) -> None:
 
 
 def _compiled(
-    files: Mapping[str, Path], place: Path, wrapper: Path, at: Place, generated: Mapping[str, bytes]
+    files: Mapping[str, Path], place: Path, wrapper: Path, at: HandlerLocation, generated: Mapping[str, bytes]
 ) -> str:
     """Compile a Go function as its image's build does, and return the program."""
     build = place / "build"
@@ -266,7 +274,7 @@ def _tell(process: "subprocess.Popen[bytes]", output: Output, link: str, folder:
     assert process.stdout is not None
     with process.stdout as said:
         for raw in said:
-            line = read(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
+            line = parse_message(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
             if not line.is_routine:
                 output.say(output.logged(line))
 

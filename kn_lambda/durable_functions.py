@@ -6,7 +6,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 from automation.source.code import Code
-from automation.source.handler_files import SCRIPTS, is_beside
+from automation.source.handler_files import SCRIPTS, is_support_file
 from kn_lambda.function_folders import detected
 
 _SDK: Final = re.compile(r"\baws_durable_execution_sdk_python\b|@aws/durable-execution-sdk-js\b")
@@ -28,7 +28,7 @@ def file_with_sdk(code: Code, handler: str) -> str:
     found = detected(code, handler) or detected(code)
     if found is None:
         return ""
-    sources = [path for path in code if path.endswith((".py", *SCRIPTS)) and not is_beside(path)]
+    sources = [path for path in code if path.endswith((".py", *SCRIPTS)) and not is_support_file(path)]
     if found.entry in code:  # else the project's own build is yet to write it
         names = {python or script for python, script in _IMPORTED.findall(text(found.entry))}
         sources = [found.entry, *(path for path in sources if PurePosixPath(path).stem in names)]

@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Final
 
-from automation.source.archives import named
-from automation.source.code import held
+from automation.source.archives import without_ignored
+from automation.source.code import in_memory
 from kn_lambda.errors import CommandError
 from kn_lambda.gitignore import MODULES
 
@@ -90,4 +90,4 @@ def _version(path: str | Path) -> tuple[int, ...]:
 @functools.cache
 def _is_leftover(name: str) -> bool:
     """Return whether it is a swap file, a backup, a cache or the like, which no function is made of."""
-    return not named(held({name: b""}))
+    return not without_ignored(in_memory({name: b""}))

@@ -7,9 +7,15 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from automation.source.code import Code
-from automation.source.handler_files import USUAL, defines, is_beside, is_there, main
-from automation.source.languages import Detected, UnknownLanguage, detect
-from automation.source.limits import folders_of
+from automation.source.handler_files import (
+    DEFAULT_HANDLER,
+    defines,
+    has_handler,
+    is_support_file,
+    package_main,
+)
+from automation.source.languages import DetectedHandler, UnknownLanguage, detect
+from automation.source.limits import parent_folders
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS
 
@@ -33,7 +39,7 @@ def refuse(folder: Path, code: Code, handler: str) -> None:
     """
     found = detected(code)
     projects = PROJECTS[found.language.name] if found else ()
-    if handler or any(name in code for name in (*MANIFESTS, *projects)) or (not found and main(code)):
+    if handler or any(name in code for name in (*MANIFESTS, *projects)) or (not found and package_main(code)):
         return
     entry = found.entry if found else ""
     functions = _functions(code, 1 if found else _DEPTH)
@@ -49,7 +55,7 @@ def refuse(folder: Path, code: Code, handler: str) -> None:
 def _functions(code: Code, depth: int) -> dict[str, str]:
     """Return the files with handlers by the folders of their functions; none is inside of another."""
     functions: dict[str, str] = {}
-    for name in sorted(each for each in folders_of(code) if each.count("/") < depth):
+    for name in sorted(each for each in parent_folders(code) if each.count("/") < depth):
         if not name.startswith(tuple(f"{each}/" for each in functions)) and (
             path := entry_of(_inside(code, name))
         ):
@@ -57,7 +63,7 @@ def _functions(code: Code, depth: int) -> dict[str, str]:
     return functions
 
 
-def detected(code: Code, handler: str = "") -> Detected | None:
+def detected(code: Code, handler: str = "") -> DetectedHandler | None:
     """Return the language and the file with the handler; None if they are not clear."""
     try:
         return detect(code, None, handler)
@@ -66,7 +72,7 @@ def detected(code: Code, handler: str = "") -> Detected | None:
 
 
 def _inside(code: Code, folder: str) -> Code:
-    return code.chosen(
+    return code.subset(
         {path.removeprefix(f"{folder}/"): path for path in code if path.startswith(f"{folder}/")}
     )
 
@@ -77,21 +83,21 @@ def entry_of(code: Code) -> str:
     own = found is not None and found.entry in code and "/" not in found.entry and "__init__.py" not in code
     return (
         found.entry
-        if found and own and not is_beside(found.entry) and _has_handler(code, found.entry)
+        if found and own and not is_support_file(found.entry) and _has_handler(code, found.entry)
         else ""
     )
 
 
 def _has_handler(code: Code, path: str) -> bool:
     """Return whether a file has a handler by one of the names that are for nothing else."""
-    return any(defines(code, path, name) for name in (USUAL, "lambda_handler"))
+    return any(defines(code, path, name) for name in (DEFAULT_HANDLER, "lambda_handler"))
 
 
 def _is_function(code: Code, entry: str, others: Collection[str]) -> bool:
     """Return whether the file at the top is the function's: by its name, or because others belong to it."""
     if not entry or "/" in entry:
         return False
-    if PurePosixPath(entry).stem in _USUAL and is_there(code, entry):
+    if PurePosixPath(entry).stem in _USUAL and has_handler(code, entry):
         return True
     return any(
         _names(code, entry, path.partition("/")[0]) or _names(code, path, PurePosixPath(entry).stem)

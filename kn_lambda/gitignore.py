@@ -204,21 +204,21 @@ def named_files(folder: Path, files: Mapping[str, Path], ignored: Set[str], hand
 
     `files` are all files of the folder, with the ignored ones.
     """
-    from automation.source.language_versions import MANAGERS
-    from automation.source.limits import folders_of
+    from automation.source.language_versions import VERSION_FILES
+    from automation.source.limits import parent_folders
 
     module = handler.rpartition(".")[0]
     names = {module, module.replace(".", "/")} - {""}
     # Common ignore files have those of version managers, which name the version to build on.
-    places = {"", *folders_of(files.keys() - ignored)}
-    names |= {posixpath.join(place, file) for place in places for file in sum(MANAGERS.values(), ())}
+    places = {"", *parent_folders(files.keys() - ignored)}
+    names |= {posixpath.join(place, file) for place in places for file in sum(VERSION_FILES.values(), ())}
     found: set[str] = set()
     new = files.keys() - ignored
     while new and (rest := ignored - found):
         names |= {name for path in new for name in named_in(path, files[path])}
         there = files.keys() - rest
-        visible = folders_of(there)
-        hidden = folders_of(rest) - visible
+        visible = parent_folders(there)
+        hidden = parent_folders(rest) - visible
         new = set()
         for name in names - visible:
             file = next((each for end in ("", *_SOURCES) if (each := name + end) in files), "")

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any, Final
 
 import textfiles
-from automation.source.go import imports_of, module_of
-from automation.source.handler_files import InvalidManifest, is_beside
-from automation.source.nodejs_project import IMPORT, TYPES
+from automation.source.go import imports_of, module_path
+from automation.source.handler_files import InvalidManifest, is_support_file
+from automation.source.nodejs_project import IMPORT, TYPE_IMPORT
 from kn_lambda.function_folders import PROJECTS
 from kn_lambda.package_json import MANIFEST, READ_BY_TOOLS, dependencies_of, members_of, package_of
 from textfiles import json_comments
@@ -49,7 +49,7 @@ class Needed:
 
 def search(folder: Path, files: Iterable[Path], above: Sequence[Path]) -> Needed:
     """Return what the function's files need; `above` are the folders to look in, the nearest first."""
-    sources = [path for path in files if path.is_relative_to(folder) and not is_beside(path.name)]
+    sources = [path for path in files if path.is_relative_to(folder) and not is_support_file(path.name)]
     needed = Needed()
     languages = ((_add_go, (".go",)), (_add_nodejs, _SCRIPTS), (_add_python, (".py",)))
     for add, ends in languages if above else ():
@@ -65,7 +65,7 @@ def _add_go(needed: Needed, folder: Path, sources: Sequence[Path], above: Sequen
     home = _nearest([folder, *above], "go.mod")
     if home is None or home == folder:
         return
-    module, queue = module_of({"go.mod": (home / "go.mod").read_bytes()}), list(sources)
+    module, queue = module_path({"go.mod": (home / "go.mod").read_bytes()}), list(sources)
     for path in queue:
         for package in sorted(imports_of(_text_of(path))):
             place = home / package.removeprefix(module).lstrip("/")
@@ -87,7 +87,7 @@ def _add_nodejs(needed: Needed, folder: Path, sources: Sequence[Path], above: Se
     for path in queue:
         around = [each for each in path.parents if each.is_relative_to(above[-1])]
         settings = read(_nearest(around, _TSCONFIG) or folder)
-        for name in sorted({each[3] for each in IMPORT.finditer(TYPES.sub("", _text_of(path)))}):
+        for name in sorted({each[3] for each in IMPORT.finditer(TYPE_IMPORT.sub("", _text_of(path)))}):
             targets = [path.parent / name] if name.startswith(".") else settings.targets(name)
             file = next((found for each in targets if (found := _file(each))), None)
             home = _nearest(around, MANIFEST)

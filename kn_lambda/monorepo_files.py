@@ -15,11 +15,11 @@ from typing import Any, Final
 
 from packaging.utils import canonicalize_name
 
-from automation.source.go import folders_in
+from automation.source.go import referenced_folders
 from automation.source.handler_files import InvalidManifest
-from automation.source.monorepos import FILE, of_python, workspace_packages
+from automation.source.monorepos import FOLDER_FILE, python_local_paths, workspace_packages
 from automation.source.nodejs_project import LOCKS
-from automation.source.python import PROJECT, toml_of
+from automation.source.python import PROJECT, read_toml
 from kn_lambda.gitignore import named_in, repository_of, sent
 from kn_lambda.imports_above import search
 from kn_lambda.package_json import (
@@ -124,8 +124,11 @@ def joined(
     """
     folder = folder.resolve()
     top = around.top(folder)
-    (made / FILE).write_text(folder.relative_to(top).as_posix() + "\n")
-    files = {FILE: made / FILE, **{file.relative_to(top).as_posix(): file for file in around.files}}
+    (made / FOLDER_FILE).write_text(folder.relative_to(top).as_posix() + "\n")
+    files = {
+        FOLDER_FILE: made / FOLDER_FILE,
+        **{file.relative_to(top).as_posix(): file for file in around.files},
+    }
 
     def has(package: Path) -> Collection[str]:
         start = f"{os.path.relpath(package, folder)}/"
@@ -175,7 +178,7 @@ def needs_of(package: Path, repository: Path, *, is_home: bool = False) -> Itera
 def _of_python(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
 
     manifests = {name: (package / name).read_bytes() for name in _PYTHON if (package / name).is_file()}
-    yield Needs([package / path for _, path in of_python(manifests)])
+    yield Needs([package / path for _, path in python_local_paths(manifests)])
     for top in above:
         if workspace := _table(_project(top), "tool", "uv", "workspace"):
             members = matching(top, workspace.get("members", ()), workspace.get("exclude", ()), PROJECT)
@@ -193,7 +196,7 @@ def _of_python(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
 def _project(folder: Path) -> Mapping[str, Any]:
 
     path = folder / PROJECT
-    return toml_of({PROJECT: path.read_bytes()}, PROJECT) if path.is_file() else {}
+    return read_toml({PROJECT: path.read_bytes()}, PROJECT) if path.is_file() else {}
 
 
 def _of_node(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
@@ -218,12 +221,16 @@ def _of_go(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
     if (package / "vendor").is_dir():
         return
     yield Needs(
-        [package / path for path in folders_in({"go.mod": (package / "go.mod").read_bytes()}, "go.mod")]
+        [
+            package / path
+            for path in referenced_folders({"go.mod": (package / "go.mod").read_bytes()}, "go.mod")
+        ]
     )
     for top in above:
         if (top / "go.work").is_file():
             modules = [
-                top / path for path in folders_in({"go.work": (top / "go.work").read_bytes()}, "go.work")
+                top / path
+                for path in referenced_folders({"go.work": (top / "go.work").read_bytes()}, "go.work")
             ]
             if package in [each.resolve() for each in modules]:
                 yield Needs(modules, _there(top, _TOP_OF_GO))

@@ -111,7 +111,7 @@ class Output:
             return moment or ""
         from automation.functions import texts
 
-        return texts.age(moment, datetime.now(UTC))
+        return texts.format_age(moment, datetime.now(UTC))
 
     def when(self, moment: str | None) -> str:
         """Return a time of RFC 3339 as people say it, past or to come; without a terminal the time itself."""
@@ -121,7 +121,7 @@ class Output:
 
         now = datetime.now(UTC)
         is_ahead = datetime.fromisoformat(moment) > now + timedelta(seconds=1)
-        return texts.ahead(moment, now) if is_ahead else texts.when(moment, now)
+        return texts.format_future_time(moment, now) if is_ahead else texts.format_past_time(moment, now)
 
 
 def shown(text: object) -> str:

@@ -21,11 +21,11 @@ from pathlib import Path
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.source.archives import parser_of
+from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
-from automation.source.handler_files import is_beside, main
-from automation.source.limits import folders_of
-from automation.source.nodejs_project import name_of
+from automation.source.handler_files import is_support_file, package_main
+from automation.source.limits import parent_folders
+from automation.source.nodejs_project import build_script_name
 from kn_lambda import function_folders, gitignore
 from kn_lambda.durable_functions import file_with_sdk
 from kn_lambda.errors import CommandError, Exit
@@ -74,7 +74,7 @@ class Contents:
 
 
 def files_of(folder: Path, handler: str = "") -> Mapping[str, Path]:
-    """Return the files of `contents_of`. Raises CommandError."""
+    """Return the files of `collect_contents`. Raises CommandError."""
     return contents_of(folder, handler).files
 
 
@@ -99,7 +99,7 @@ def contents_of(
     }
     links = [path.relative_to(folder).as_posix() for path in found.followed]
     try:
-        code = parser_of(
+        code = select_source_files(
             Code(members, lambda wanted: iter([(_content(Path(each.place)),) for each in wanted]))
         )
         stay = _staying(
@@ -108,9 +108,9 @@ def contents_of(
         undecided = stay - gitignore.decided(folder, stay).keys()
         sent_before = undecided.intersection(running()) if undecided else set()
         stay -= sent_before
-        code = code.chosen({path: path for path in sorted(code) if path not in stay})
+        code = code.subset({path: path for path in sorted(code) if path not in stay})
         foreign = [path for path, member in code.members.items() if Path(member.place) in found.others]
-        code = code.chosen({path: path for path in code if path not in foreign})
+        code = code.subset({path: path for path in code if path not in foreign})
         if is_function:
             function_folders.refuse(folder, code, handler)
     except InvalidEvent as error:
@@ -201,7 +201,7 @@ def _staying(
     by_git -= named_files(folder, files, by_git, handler)
     if packages := {path for path in by_git if MODULES in path.split("/")}:
         # The build installs none of these.
-        rest = code.chosen({path: path for path in code if path not in by_git})
+        rest = code.subset({path: path for path in code if path not in by_git})
         detected = function_folders.detected(rest, handler)
         by_git -= packages if detected and detected.language.name == "nodejs" else set()
     decided, ignored = gitignore.decided(folder, files), by_git | gitignore.settings(files)
@@ -210,7 +210,7 @@ def _staying(
 
 def _summary(left_out: Collection[str], kept: Collection[str]) -> list[str]:
     """Return the names of what was left out: of a folder if nothing in it was kept."""
-    gone = folders_of(left_out) - folders_of(kept)
+    gone = parent_folders(left_out) - parent_folders(kept)
     return sorted(
         {f"{folder}/" for folder in gone if posixpath.dirname(folder) not in gone}
         | {path for path in left_out if posixpath.dirname(path) not in gone}
@@ -239,9 +239,9 @@ def outdated(files: Mapping[str, Path]) -> str:
     if "package.json" not in files:
         return ""
     package = {"package.json": files["package.json"].read_bytes()}
-    built = main(package)
+    built = package_main(package)
     folder = f"{built.partition('/')[0]}/"
-    if built not in files or "/" not in built or not name_of(package):
+    if built not in files or "/" not in built or not build_script_name(package):
         return ""
     newest = max(path.stat().st_mtime for name, path in files.items() if name.startswith(folder))
     newer = [
@@ -250,11 +250,11 @@ def outdated(files: Mapping[str, Path]) -> str:
         if "/" in name
         and name.endswith(_SCRIPTS)
         and not name.startswith((folder, "node_modules/"))
-        and not is_beside(name)
+        and not is_support_file(name)
         and path.stat().st_mtime > newest + _SLACK_SECONDS
     ]
     remedy = (
-        f"run `npm run {name_of(package)}`, or add {folder} to {OWN_FILE} so that it is generated during "
+        f"run `npm run {build_script_name(package)}`, or add {folder} to {OWN_FILE} so that it is generated during "
         "the build"
     )
     return f"{folder} is older than {newer[0]}: {remedy}" if newer else ""

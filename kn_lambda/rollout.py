@@ -35,7 +35,7 @@ def wait(
     With `turn` only until the build has left its queue. Raises CommandError with the reason if the revision
     fails, waits after its trial, or has given its place to another one, and after the timeout.
     """
-    from automation.functions.status import Level, Reason, outcome, own_trial
+    from automation.functions.status import Level, Reason, deployment_outcome, matching_replay_test
 
     path = function_path(name)
     seen: Answer | None = None
@@ -51,7 +51,10 @@ def wait(
             continue
         seen = answer if "etag" in answer.headers else None
         found = answer.json()
-        stands, tried = outcome(found, revision, build, trial), own_trial(found, build, trial)
+        stands, tried = (
+            deployment_outcome(found, revision, build, trial),
+            matching_replay_test(found, build, trial),
+        )
         if tried.get("verdict") and not (has_verdict or turn):
             has_verdict = True
             _tell_verdict(service, name, tried, output)
@@ -101,25 +104,25 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
 
     `sample` is data for a first call, as it is typed.
     """
-    from automation.events.configuration import callers, is_web, kind_of
+    from automation.events.configuration import describe_authentication, describe_handler, is_web
     from automation.functions.status import ADDRESS_REASONS
-    from automation.functions.texts import share
+    from automation.functions.texts import describe_rollout_traffic
 
     output.say(
-        f"revision {found['revision']} of {name} is ready: it {share(found['rollout'])} ({seconds:.1f} s)"
+        f"revision {found['revision']} of {name} is ready: it {describe_rollout_traffic(found['rollout'])} ({seconds:.1f} s)"
     )
     current = conditions.status_of(found)["conditions"]
     asks = (one for one in current if one["reason"] == "PromotionNeeded")
     commands, url = conditions.commands(asks)[:1], found.get("public_url") or found.get("url")
     if not commands and url and is_web(newest := found["revisions"][0]):
         where = ", from inside the cluster" if ".svc" in url else ""
-        output.say(f"  it is {kind_of(newest)}")
+        output.say(f"  it is {describe_handler(newest)}")
         public, token = newest["configuration"].get("public"), ""
         if public is not None and "public_url" in found:
             # The field is missing if the service is older, or could not read the DomainMapping.
             is_unchecked = url.startswith("https:") and "address_problem" not in found
             soon = "; a new address may still be waiting for its certificate" if is_unchecked else ""
-            output.say(f"  it is public, {callers(public)}{soon}")
+            output.say(f"  it is public, {describe_authentication(public)}{soon}")
             token = f' -H "Authorization: Bearer ${held}"' if (held := public["token_from"]) else ""
         if pending := [one for one in current if one["reason"] in ADDRESS_REASONS]:
             output.say(f"  {shown(pending[0]['line'])}")

@@ -34,10 +34,10 @@ def why(run: Json) -> str:
     """Return why a run is as it is, on one line: its error, or what it waits for."""
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
-        return f"{texts.awaited(waits[0])}{more}"
+        return f"{texts.describe_wait(waits[0])}{more}"
     told = str(run.get("obstacle") or first_line(run["error"]["message"]))
     moment = run.get("next_try_at")
-    return f"next attempt {texts.ahead(moment, datetime.now(UTC))}: {told}" if moment else told
+    return f"next attempt {texts.format_future_time(moment, datetime.now(UTC))}: {told}" if moment else told
 
 
 def about(run: Json) -> str:
@@ -48,7 +48,7 @@ def about(run: Json) -> str:
 
 def took(run: Json) -> str:
     """Return how long a run's last call took; empty: not known."""
-    return "" if run.get("duration_ms") is None else texts.seconds(run["duration_ms"] / 1000)
+    return "" if run.get("duration_ms") is None else texts.format_duration(run["duration_ms"] / 1000)
 
 
 def next_command(run: Json) -> str:
@@ -76,13 +76,13 @@ def lines_of(run: Json, output: Output) -> Iterator[str]:
     yield _story(run, output)
     for one in run.get("waits_for") or ():
         until = f", ends {_at(one['until'], output)}" if one["until"] else ""
-        yield f"waiting for {shown(texts.awaited(one))}; started {_at(one['began_at'], output)}{until}"
+        yield f"waiting for {shown(texts.describe_wait(one))}; started {_at(one['began_at'], output)}{until}"
         if one["question"]:
             yield f"  question: {shown(one['question'])}"
     if run.get("obstacle"):
         yield shown(run["obstacle"])
     if far := run.get("progress"):
-        yield f"progress: {shown(texts.progress(far))}"
+        yield f"progress: {shown(texts.format_progress(far))}"
     event = run["event"]
     yield f"event {shown(event['type'])} {shown(event['id'])} from {shown(event['source'])}"
     for name in ("data", "result"):

@@ -28,10 +28,10 @@ def files_of(service: Service, name: str, function: Mapping[str, Any]) -> Collec
     archive = archive_of(service, name, running["revision"]) if running else None
     if archive is None:
         return ()
-    from automation.source.monorepos import FILE
+    from automation.source.monorepos import FOLDER_FILE
 
     with archive:
         names = archive.getnames()
-        place = archive.extractfile(FILE) if FILE in names else None
+        place = archive.extractfile(FOLDER_FILE) if FOLDER_FILE in names else None
         folder = place.read().decode().strip() if place else ""
     return {posixpath.relpath(path, folder or ".") for path in names}

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.source.handler_files import InvalidManifest
-from automation.source.nodejs_project import refuse_secrets
+from automation.source.nodejs_project import reject_plaintext_secrets
 from components.manifests.function import WEB
 from kn_lambda import durable_functions, git, running_code
 from kn_lambda.client import Service, function_path
@@ -97,7 +97,9 @@ def _refuse_secrets(files: Mapping[str, Path]) -> None:
     """Raise CommandError for a token in clear text: the service refuses it too, but then it has been sent."""
     settings = (".npmrc", ".yarnrc", ".yarnrc.yml")
     try:
-        refuse_secrets({name: path.read_bytes() for name, path in files.items() if name.endswith(settings)})
+        reject_plaintext_secrets(
+            {name: path.read_bytes() for name, path in files.items() if name.endswith(settings)}
+        )
     except InvalidManifest as error:
         raise CommandError(
             str(error), Exit.MISUSED, f"add the file to {OWN_FILE} if the build does not need it"

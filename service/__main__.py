@@ -15,7 +15,7 @@ from typing import Final
 from starlette.applications import Starlette
 
 from automation.assembly import create
-from automation.ports import OFF, Tracer
+from automation.ports import NULL_TRACER, Tracer
 from service.app import create_app
 from service.collectors import (
     Scraped,
@@ -50,14 +50,14 @@ def application(settings: Settings) -> Starlette:
         raise SettingsError((str(error),)) from error
     app = create_app(automation, settings.http, tracer)
     metrics = app.state.metrics
-    metrics.watch_state(automation.parts.stacks.is_unsafe)
-    metrics.named.register(Scraped(of_troubles, lambda: automation.troubles))
-    metrics.registry.register(Scraped(of_periodic_tasks, lambda: automation.periodic_tasks.rounds))
-    if automation.parts.outbox:
-        metrics.registry.register(Scraped(of_outbox, automation.parts.outbox.numbers))
-    metrics.registry.register(Scraped(of_durable_runs, automation.durable_runs.numbers))
+    metrics.watch_state(automation.deps.stacks.is_unsafe)
+    metrics.named.register(Scraped(of_troubles, lambda: automation.health_monitor))
+    metrics.registry.register(Scraped(of_periodic_tasks, lambda: automation.periodic_tasks.tasks))
+    if automation.deps.outbox:
+        metrics.registry.register(Scraped(of_outbox, automation.deps.outbox.stats))
+    metrics.registry.register(Scraped(of_durable_runs, automation.durable_runs.metrics))
     if settings.automation.gates.rules:
-        metrics.registry.register(Scraped(of_gates, automation.parts.gates.counts))
+        metrics.registry.register(Scraped(of_gates, automation.deps.gates.counts))
     if settings.automation.drift.checks_per_minute:
         metrics.registry.register(Scraped(of_drift, automation.drift.counts))
     if settings.http.console_program:
@@ -86,7 +86,7 @@ def settle_memory() -> None:
 def tracer_of(settings: TracingSettings | None) -> Tracer:
     """Return the tracer; without an endpoint it records nothing."""
     if settings is None:
-        return OFF
+        return NULL_TRACER
     from service import tracing  # loads the exporters, which only tracing needs
 
     return tracing.create(settings)

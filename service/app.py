@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.ports import OFF, Tracer
+from automation.ports import NULL_TRACER, Tracer
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import Gate, Guard
 from service.dead_letter_client import DeadLetters
@@ -45,7 +45,7 @@ MAX_FLUSH_SECONDS: Final = 5.0
 _FORWARDED: Final = frozenset({"forwarded", "x-forwarded-for"})
 
 
-def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = OFF) -> Starlette:
+def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = NULL_TRACER) -> Starlette:
     """Return the application; its lifespan closes automation."""
 
     async def check() -> Mapping[str, str]:
@@ -123,8 +123,8 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
 
 def _identities(settings: IdentitySettings) -> "Identities":
     """Return the verifier of ID tokens; the provider's keys are fetched with the first token."""
-    from automation.adapters.http import keys_of
+    from automation.adapters.http import fetch_jwks
     from service import identity
 
-    keys = identity.IssuerKeys(functools.partial(keys_of, settings.issuer), time.monotonic)
+    keys = identity.IssuerKeys(functools.partial(fetch_jwks, settings.issuer), time.monotonic)
     return identity.Identities(settings, keys, time.time)

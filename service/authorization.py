@@ -16,8 +16,8 @@ from automation.events.model import (
     BuildCancel,
     BuildFailed,
     BuildStart,
+    CustomEvent,
     Event,
-    ForeignEvent,
     FunctionEvent,
     Invocation,
     JobStart,
@@ -73,7 +73,7 @@ def _chooses_nothing(event: Event) -> bool:
     """Whether an event leaves every function's code and limits as they are."""
     if isinstance(event, JobStart):
         return event.changes == JobChanges()
-    return isinstance(event, Invocation | Notice | ForeignEvent | BuildFailed)
+    return isinstance(event, Invocation | Notice | CustomEvent | BuildFailed)
 
 
 _SENDING: Final = frozenset({DEPLOY, APPROVE})

@@ -26,10 +26,10 @@ from cloudevents.core.v1.event import CloudEvent
 
 from automation.errors import InvalidEvent
 from automation.events.encoding import to_binary_headers
-from automation.events.field_readers import header_attributes, header_text, refusal
+from automation.events.field_readers import header_attributes, header_text, validation_error
 from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, media_type
 from automation.events.model import Event, EventMeta, Reply
-from automation.events.parser import foreign, is_foreign, parse
+from automation.events.parser import is_custom_type, parse, parse_custom_event
 from components.manifests.function import START_EVENT
 from service import strict_json
 from service.request_context import RequestContext
@@ -86,7 +86,7 @@ def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
         with _noting(problems, "data"):
             received = _binary(named, data)
     if problems:
-        raise refusal(problems)
+        raise validation_error(problems)
     return received
 
 
@@ -123,7 +123,7 @@ def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Receiv
         if not isinstance(documents, list) or len(documents) > MAX_BATCH:
             raise InvalidJson(f"a batch must be a JSON array of at most {MAX_BATCH} structured events")
     if problems:
-        raise refusal(problems)
+        raise validation_error(problems)
     return [_of_batch(document) for document in documents]
 
 
@@ -131,7 +131,7 @@ def _of_batch(document: Any) -> Received | InvalidEvent:
     problems: list[str] = []
     with _noting(problems, "body"):
         return _structured(document, "batch")
-    return refusal(problems)  # type: ignore[unreachable] # it is, after an error
+    return validation_error(problems)  # type: ignore[unreachable] # it is, after an error
 
 
 def _binary(headers: Mapping[str, str], data: Any) -> Received:
@@ -162,7 +162,7 @@ def _validated(attributes: dict[str, Any]) -> dict[str, Any]:
 def encode_reply(
     meta: EventMeta, reply: Reply, *, source: str, trace_id: str | None, now: datetime.datetime
 ) -> HTTPMessage:
-    """Return the reply as a binary-mode CloudEvent with JSON data, see `answer_body`.
+    """Return the reply as a binary-mode CloudEvent with JSON data, see `reply_body`.
 
     A Knative Trigger counts a reply that is no CloudEvent as a failed delivery. The reply's id is derived
     from the request's source and id, so that receivers recognise the reply to a repeated event. For a plan it
@@ -304,7 +304,7 @@ def parse_received(received: Received, context: RequestContext) -> IncomingEvent
     own = replace(context, log={})
     own.use_attributes(received.attributes)
     attributes = {name: received.attributes[name] for name in _LOGGED if name in received.attributes}
-    read_as = foreign if is_foreign(received.attributes["type"]) else parse
+    read_as = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     try:
         return IncomingEvent(
             attributes, received.mode, read_as(received.attributes, received.data, **own.ids)

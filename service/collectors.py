@@ -10,8 +10,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from automation.background.troubles import Troubles
-from automation.durable.runs import Numbers
+from automation.background.troubles import HealthMonitor
+from automation.durable.runs import DurableMetrics
 from automation.events.model import FunctionId
 from automation.events.model import Kind as EventKind
 from automation.outbox.outbox import OUTCOMES, OutboxStats
@@ -52,7 +52,7 @@ def of_outbox(numbers: OutboxStats) -> Iterable[Metric]:
     yield _gauge("outbox_age_seconds", "Age of the oldest unsent event.", age)
 
 
-def of_durable_runs(numbers: Numbers) -> Iterable[Metric]:
+def of_durable_runs(numbers: DurableMetrics) -> Iterable[Metric]:
     """Yield the metrics of durable runs."""
     text = "Durable runs, by outcome: begun, succeeded, failed, timed_out, stopped."
     yield _by_outcome("knative_lambda_durable_runs", text, numbers.outcomes)
@@ -90,7 +90,7 @@ def of_periodic_tasks(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
     yield failing
 
 
-def of_troubles(found: Troubles) -> Iterable[Metric]:
+def of_troubles(found: HealthMonitor) -> Iterable[Metric]:
     """Yield the metrics that name functions in trouble. Others have no series."""
     yield _named("failed_calls", "Invocations that failed in the last ten minutes.", found.failed_calls)
     for name, text, functions in (

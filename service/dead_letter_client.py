@@ -12,7 +12,7 @@ from starlette.responses import Response
 
 from automation.adapters.http import DeadLetterClient, DeadLetterResponse
 from automation.app import Automation
-from automation.calls.messages import start_id
+from automation.calls.messages import start_event_id
 from automation.dead_letters.letters import SUBSCRIBER_DOWN, DeadLetterQueue
 from automation.dead_letters.redaction import redact_letter
 from automation.errors import DependencyUnavailable, PlatformError
@@ -83,7 +83,7 @@ class DeadLetters:
             CORRELATION_HEADER: request.state.context.correlation_id,
             RIGHTS_HEADER: ",".join(request.state.holder.sorted_rights),
         }
-        answer = await self._readers.run(lambda: client.ask(method, target, asked, body))
+        answer = await self._readers.run(lambda: client.forward(method, target, asked, body))
         if method != "GET" or answer.status != 200:
             return answer
         visible = await DataAccess.of(self._automation, request).dead_letters(self._explained(answer.body))
@@ -92,7 +92,7 @@ class DeadLetters:
     async def probe(self, path: str) -> bytes:
         """Return what the dead letter service tells everybody at a path. Raises PlatformError."""
         client = self._required()
-        return (await self._readers.run(lambda: client.ask("GET", path, {}, b""))).body
+        return (await self._readers.run(lambda: client.forward("GET", path, {}, b""))).body
 
     def _required(self) -> DeadLetterClient:
         if self._client is None:
@@ -113,7 +113,7 @@ class DeadLetters:
             return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]
         died = datetime.datetime.fromisoformat(kept_at)
-        end = self._automation.ends.before(name, died)
+        end = self._automation.process_exits.last_before(name, died)
         if end is None or died - end.at > _LATEST:
             return letter
         letter["error_data"] = f"the function exited during this invocation: {end.why}"
@@ -141,7 +141,7 @@ async def letter_of(letters: DeadLetters, request: Request, run: Run) -> dict[st
 
     While the queue is read, its messages are hidden from others: not for pages that refresh themselves.
     """
-    if run.has_event or run.kind != CALL or run.next_try_at or run.went_well:
+    if run.has_event or run.kind != CALL or run.next_try_at or run.succeeded_first_try:
         return None
     try:
         letter, place = await _letter_id(letters, request, run)
@@ -179,7 +179,7 @@ async def replay(letters: DeadLetters, request: Request, run: Run) -> None:
 async def _letter_id(letters: DeadLetters, request: Request, run: Run) -> tuple[str, str]:
     """Return the id and the queue of the dead letter with a run's event; empty: there is none."""
     event = run.entry.event
-    filters = [f"id={start_id(run.function, event.source, event.id)}"]
+    filters = [f"id={start_event_id(run.function, event.source, event.id)}"]
     if "," not in event.id + event.source:  # it may have reached the function as it was sent
         filters.append(f"id={event.id},source={event.source}")
     for place, wanted in product(DeadLetterQueue, filters) if letters.are_kept else ():

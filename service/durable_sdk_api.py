@@ -15,7 +15,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.durable.operations import SUCCEEDED, Json, Refused
+from automation.durable.operations import SUCCEEDED, Json, RequestRejected
 from automation.durable.run_state import RUNNING, Execution
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
@@ -61,7 +61,7 @@ def endpoints(
         async def answer(request: Request) -> Response:
             try:
                 return await do(request, await read(request) if method == "POST" else b"")
-            except Refused as error:
+            except RequestRejected as error:
                 told = {"Type": "User", "message": str(error)}
                 return JSONResponse(told, error.status, headers={"X-Amzn-ErrorType": error.kind})
 
@@ -71,7 +71,7 @@ def endpoints(
         body = _object(raw)
         updates = body.get("Updates") or []
         if not isinstance(updates, list):
-            raise Refused("Updates must be a list.")
+            raise RequestRejected("Updates must be a list.")
         token = str(body.get("CheckpointToken"))
         return JSONResponse(await runs().checkpoint(_run(request), token, updates))
 
@@ -120,7 +120,7 @@ def endpoints(
 
     def answers(outcome: str) -> Do:
         async def answer(request: Request, raw: bytes) -> Response:
-            await runs().answer(request.path_params["callback"], outcome, raw)
+            await runs().complete_callback(request.path_params["callback"], outcome, raw)
             return JSONResponse({})
 
         return answer
@@ -188,7 +188,7 @@ def _page(request: Request) -> tuple[int, int]:
     """Return where a page begins, and how many items it has at most; 0: as usual. Raises Refused."""
     marker, most = (request.query_params.get(name, "") for name in ("Marker", "MaxItems"))
     if not all(text.isdecimal() for text in (marker, most) if text):
-        raise Refused("Marker and MaxItems must be numbers.")
+        raise RequestRejected("Marker and MaxItems must be numbers.")
     return int(marker or 0), int(most or 0)
 
 
@@ -196,9 +196,9 @@ def _object(raw: bytes) -> dict[str, Any]:
     try:
         body = json.loads(raw or b"{}")
     except (ValueError, RecursionError) as error:
-        raise Refused(f"The body is not valid JSON: {error}") from error
+        raise RequestRejected(f"The body is not valid JSON: {error}") from error
     if not isinstance(body, dict):
-        raise Refused("The body must be a JSON object.")
+        raise RequestRejected("The body must be a JSON object.")
     return body
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from automation import long_messages
 from automation.app import Automation
-from automation.calls.messages import shown
+from automation.calls.messages import response_json
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_attributes
 from automation.events.model import (
@@ -19,15 +19,15 @@ from automation.events.model import (
     BuildFailed,
     BuildRequest,
     Event,
-    FunctionAnswer,
     Reply,
-    text_of,
+    ResponseEvent,
+    to_json_text,
 )
-from automation.events.parser import COUNTED, label
+from automation.events.parser import NOTICE_TYPES, metric_label
 from automation.functions import replies
 from automation.functions.approvals import PARKED
 from automation.functions.replies import ACCEPTED
-from automation.ports import OFF, Span, Tracer
+from automation.ports import NULL_TRACER, Span, Tracer
 from service.authorization import admitted
 from service.cloudevents import IncomingEvent, answer_body, encode_reply, is_batch, pack, read, read_batch
 from service.errors import StillProcessing, error_body
@@ -125,9 +125,9 @@ class CloudEventHandler:
         context.describe_unread(incoming.attributes)  # also for the log line of an event that is refused
         event_type = incoming.attributes["type"]
         self._metrics.count_event(event_type, incoming.mode)
-        minor = event_type in COUNTED
-        serving = (self._tracer if context.traceparent or not minor else OFF).span(
-            f"CloudEvents Process {label(event_type)}",
+        minor = event_type in NOTICE_TYPES
+        serving = (self._tracer if context.traceparent or not minor else NULL_TRACER).span(
+            f"CloudEvents Process {metric_label(event_type)}",
             parent=context.traceparent,
             began_ns=context.began_ns,
             serves=True,
@@ -143,7 +143,7 @@ class CloudEventHandler:
             event = self._admitted(incoming, context, again=again)
             reply = await self._reply(event)
             if not context.reads:
-                reply = replies.public(reply)
+                reply = replies.redact(reply)
             context.log["reply_status"] = reply.status
             if span.traceparent:
                 _add_outcome(span, event, reply)
@@ -180,7 +180,7 @@ class CloudEventHandler:
         except RateLimited as error:
             self._metrics.rate_limited.labels(error.limit).inc()
             if meta.batch and event.function:
-                meta.batch.hold(event.function, meta.position)
+                meta.batch.block(event.function, meta.position)
             raise
         return event
 
@@ -210,7 +210,7 @@ class CloudEventHandler:
         """Store the event of a plan. Raises nothing: approval by another event is still possible."""
         plan_id = str(reply.fields["plan_id"])
         try:
-            await self._automation.keep_event(plan_id, message)
+            await self._automation.store_plan_event(plan_id, message)
         except PlatformError as error:
             logger.warning(
                 "failed to store the event of a plan", extra=fields(plan_id=plan_id, error=error.message)
@@ -252,12 +252,12 @@ class CloudEventHandler:
 
 
 def _result(status: int, body: Mapping[str, object], retry_after: float | None = None) -> _Result:
-    return _Result(status, text_of({"http_status": status, **body}), retry_after)
+    return _Result(status, to_json_text({"http_status": status, **body}), retry_after)
 
 
-def _shown(answer: FunctionAnswer) -> bytes:
+def _shown(answer: ResponseEvent) -> bytes:
     """Return a function's answer as the result of an event in a batch."""
-    return _result(answer.status, shown(answer)).text
+    return _result(answer.status, response_json(answer)).text
 
 
 def _span_attributes(incoming: IncomingEvent, context: RequestContext) -> dict[str, str]:

@@ -7,8 +7,8 @@ from starlette.responses import Response
 
 from automation import long_messages, schemas
 from automation.errors import InvalidEvent
-from automation.events.field_readers import shown
-from automation.events.model import text_of
+from automation.events.field_readers import format_value
+from automation.events.model import to_json_text
 from automation.events.types import BUILD_START, TYPES, convert
 from service import asyncapi, openapi, strict_json
 from service.errors import NotFound
@@ -30,7 +30,7 @@ def endpoints(service: Service) -> list[Endpoint]:
             raise NotFound(f"only {BUILD_START} data can be converted; other types have a single version")
         if source not in TYPES[BUILD_START].versions:
             raise InvalidEvent(
-                f"from: {shown(source)} is not allowed; allowed: {', '.join(TYPES[BUILD_START].versions)}"
+                f"from: {format_value(source)} is not allowed; allowed: {', '.join(TYPES[BUILD_START].versions)}"
             )
         body = await service.read(request)
         long_messages.admit(len(body))
@@ -91,5 +91,5 @@ def _converted(body: bytes, source: str, target: str) -> bytes:
     except strict_json.InvalidJson as error:
         raise InvalidEvent(f"data: {error}") from None
     if not isinstance(data, dict):
-        raise InvalidEvent(f"data: {shown(data)} is not allowed; allowed: a JSON object")
-    return text_of(convert(data, source, target))
+        raise InvalidEvent(f"data: {format_value(data)} is not allowed; allowed: a JSON object")
+    return to_json_text(convert(data, source, target))

@@ -12,7 +12,7 @@ import sys
 from contextvars import ContextVar
 from typing import Any, Final, TextIO
 
-from automation.durable.run_state import hidden
+from automation.durable.run_state import redact_keys
 from service.request_context import RequestContext
 
 PREFIX: Final = "kl_"
@@ -50,7 +50,7 @@ class JsonFormatter(logging.Formatter):
         )
         if record.exc_info:
             line["stack"] = self.formatException(record.exc_info)
-        return hidden(json.dumps(line))
+        return redact_keys(json.dumps(line))
 
 
 def configure(level: str, stream: TextIO | None = None) -> None:

@@ -23,7 +23,7 @@ from automation.events.model import (
     FunctionId,
     Reply,
 )
-from automation.events.parser import FAILURE_REASONS, SERVED, label
+from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS, metric_label
 from automation.functions.approvals import PARKED
 from automation.functions.replies import REFUSED
 from service import VERSION
@@ -71,13 +71,17 @@ class Metrics(RequestMetrics):
     def _event_metrics(self, stats: Callable[[], Stats]) -> None:
         self.received = self._counter("cloudevents_received_total", "CloudEvents decoded.", type=(), mode=())
         text = "CloudEvents processed, by outcome."
-        self.events = self._counter("knative_lambda_events_total", text, event_type=SERVED, outcome=OUTCOMES)
+        self.events = self._counter(
+            "knative_lambda_events_total", text, event_type=ACCEPTED_TYPES, outcome=OUTCOMES
+        )
         text = "Time to respond to a CloudEvent that was processed or failed."
         self.event_seconds = self._histogram(
-            "knative_lambda_event_processing_time_seconds", text, EVENT_BUCKETS, event_type=SERVED
+            "knative_lambda_event_processing_time_seconds", text, EVENT_BUCKETS, event_type=ACCEPTED_TYPES
         )
         text = "Events whose response was sent before processing finished."
-        self.event_timeouts = self._counter("knative_lambda_event_timeouts_total", text, event_type=SERVED)
+        self.event_timeouts = self._counter(
+            "knative_lambda_event_timeouts_total", text, event_type=ACCEPTED_TYPES
+        )
         text = "Duplicate events that had already been processed."
         self.duplicates = self._counter("duplicate_events_skipped_total", text, event_type=())
         text = "Whether a dependency responded to the last readiness check."
@@ -126,7 +130,7 @@ class Metrics(RequestMetrics):
 
     def count_event(self, event_type: str, mode: Mode) -> None:
         """Count a decoded event, before its data is validated."""
-        self.received.labels(label(event_type), mode).inc()
+        self.received.labels(metric_label(event_type), mode).inc()
 
     def count_withheld(self, event_type: str, *, has_third_party: bool) -> None:
         """Count an event that starts nothing, although functions take its type."""
@@ -144,7 +148,7 @@ class Metrics(RequestMetrics):
 
         One that fails counts once, however often it is delivered.
         """
-        name, began, outcome = label(event_type), time.perf_counter(), "failed"
+        name, began, outcome = metric_label(event_type), time.perf_counter(), "failed"
         try:
             yield
             outcome = "success"
@@ -164,7 +168,7 @@ class Metrics(RequestMetrics):
 
     def count_timeout(self, event: Event) -> None:
         """Count an event whose request timed out while it is still processed."""
-        self.event_timeouts.labels(label(event.meta.type)).inc()
+        self.event_timeouts.labels(metric_label(event.meta.type)).inc()
 
     def show_dependencies(self, states: Mapping[str, str]) -> None:
         """Set the state of each dependency; dependencies that are no longer named are removed."""
@@ -177,7 +181,7 @@ class Metrics(RequestMetrics):
         if event.meta.dry_run or reply.status == PARKED:
             return
         if reply.repeated:
-            self.duplicates.labels(label(event.meta.type)).inc()
+            self.duplicates.labels(metric_label(event.meta.type)).inc()
         elif reply.status == SKIPPED:
             return
         elif _asks_for_a_build(event):

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from automation.errors import Saturated
-from automation.events.field_readers import shown
+from automation.events.field_readers import format_value
 
 MAX_KEYS: Final = 10_000
 """Third parties, or sources, with a bucket of their own; a new one replaces the least recently used one.
@@ -141,7 +141,7 @@ class RateLimits:
         if not self._source.per_second or (event is not None and hash(event) in self._received):
             return
         if wait := _used(self._sources, source, Bucket()).take(self._source, self._clock()):
-            raise RateLimited(SOURCE, self._source, wait, f"source {shown(source)}")
+            raise RateLimited(SOURCE, self._source, wait, f"source {format_value(source)}")
         if event is not None:
             _used(self._received, hash(event), None)
 

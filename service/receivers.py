@@ -20,13 +20,13 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation import long_messages
 from automation.app import Automation
-from automation.calls.foreign_events import HOLDS_EVENTS, Trace, call_of
-from automation.dead_letters.letters import Letter, receive
+from automation.calls.foreign_events import HOLDS_EVENTS, TraceContext, to_invocation
+from automation.dead_letters.letters import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import header_text, third_party_of
+from automation.events.field_readers import header_text, tenant_of
 from automation.events.http_binding import media_type
 from automation.events.model import EventMeta, FunctionId
-from automation.events.parser import SERVED
+from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import NEWER
 from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, START_EVENTS_PATH
 from components.manifests.function import start_source
@@ -83,7 +83,7 @@ class PassingEvents:
             return False
         try:
             event_type = unquote(header_text(event_type))
-            return not self._automation.foreign_events.is_wanted(event_type, holds_events=False)
+            return not self._automation.foreign_events.may_have_subscribers(event_type, holds_events=False)
         except PlatformError:
             return False
 
@@ -143,16 +143,16 @@ class Receivers:
         foreign, context = self._service.automation.foreign_events, request.state.context
         body, letter = await self._letter(request)
         said = letter.attributes
-        if not foreign.is_wanted(said["type"], holds_events=HOLDS_EVENTS in said):
+        if not foreign.may_have_subscribers(said["type"], holds_events=HOLDS_EVENTS in said):
             request.scope["minor"] = True
             return Response(status_code=202)
         context.describe_unread(said)
         async with (
             contextlib.nullcontext() if _is_carried_out(said["type"]) else self._rejected.kept(request, body)
         ):
-            functions = await foreign.take(letter, Trace(**context.ids))
+            functions = await foreign.route(letter, TraceContext(**context.ids))
             context.log.update(starts=", ".join(map(str, functions)) or None)
-            if not functions and (others := foreign.of_others(said)):
+            if not functions and (others := foreign.subscribers_in_other_tenants(said)):
                 self._withhold(said, others)
         return Response(status_code=202)
 
@@ -163,27 +163,27 @@ class Receivers:
         context.describe_unread(said)
         async with self._rejected.kept(request, body):
             meta = EventMeta(id=said["id"], source=said["source"], type=said["type"], **context.ids)
-            call = await long_messages.run(len(body), call_of, letter, meta)
+            call = await long_messages.run(len(body), to_invocation, letter, meta)
             context.log.update(starts=str(call.function))
-            await self._service.automation.begin_run(call)
+            await self._service.automation.start_durable_run(call)
         return Response(status_code=202)
 
-    async def _letter(self, request: Request) -> tuple[bytes, Letter]:
+    async def _letter(self, request: Request) -> tuple[bytes, DeadLetter]:
         body = await self._service.read(request, limit_bytes=MAX_BYTES)
         self._gate.admit(request, body, CALL)
         # In binary mode only headers are read, however long the body is.
         length = len(body) if "ce-type" not in request.headers else 0
-        return body, await long_messages.run(length, receive, request.headers.items(), body)
+        return body, await long_messages.run(length, parse_dead_letter, request.headers.items(), body)
 
     def _withhold(self, said: Mapping[str, str], others: Sequence[FunctionId]) -> None:
         """Tell the operator of an event whose sender may have forgotten the third party."""
-        self._service.metrics.count_withheld(said["type"], has_third_party=bool(third_party_of(said)))
+        self._service.metrics.count_withheld(said["type"], has_third_party=bool(tenant_of(said)))
         kind = said["source"], said["type"]
         if kind in self._withheld or len(self._withheld) >= _LOGGED:
             return
         self._withheld.add(kind)
         extra = fields(source=said["source"][:128], event_type=said["type"][:128])
-        extra |= fields(third_party=third_party_of(said) or "none", function=str(others[0]))
+        extra |= fields(third_party=tenant_of(said) or "none", function=str(others[0]))
         logger.warning("event not delivered: its subscribers belong to another tenant", extra=extra)
 
     async def _call(self, request: Request) -> Response:
@@ -193,7 +193,7 @@ class Receivers:
         """
         third_party, parser = (request.path_params[name] for name in ("third_party_id", "parser_id"))
         address = _address(request)
-        if not await self._service.automation.may_call(address, third_party):
+        if not await self._service.automation.may_invoke(address, third_party):
             raise AccessDenied(
                 f"{address} is not a function of tenant {third_party} with `connections: [functions]`; a "
                 "function needs this connection and can invoke only functions of its own tenant"
@@ -213,7 +213,7 @@ def _is_carried_out(event_type: str) -> bool:
 
     A dead letter from here would be a second one, and its replay could deploy what `/` has refused.
     """
-    return event_type in SERVED and not event_type.startswith(_RESPONSE)
+    return event_type in ACCEPTED_TYPES and not event_type.startswith(_RESPONSE)
 
 
 def _address(request: Request) -> str:

@@ -20,9 +20,9 @@ from starlette.requests import Request
 
 from automation import long_messages
 from automation.adapters.http import HttpDeadLetterSink
-from automation.dead_letters.letters import explained, explanations, is_worth_a_retry
+from automation.dead_letters.letters import add_failure_attributes, failure_attributes, is_retryable_status
 from automation.errors import InvalidEvent, PlatformError
-from automation.outbox.outbox import EventRefused
+from automation.outbox.outbox import EventRejected
 from service.doors import BROKER
 from service.logs import fields
 
@@ -57,17 +57,21 @@ class RejectedEvents:
         have no right to send. So nothing is kept from another door, with a token, or that is no event.
         """
         is_brokers = request.scope["door"].wants == BROKER and not request.state.context.reads
-        if not (self._sink and is_brokers) or is_worth_a_retry(error.status):
+        if not (self._sink and is_brokers) or is_retryable_status(error.status):
             return
         answer = {"error_type": error.error_type, "error": "; ".join((error.message, *error.details))}
         try:
-            told = explanations(error.status, _DESTINATION, json.dumps(answer, ensure_ascii=False).encode())
-            letter = await long_messages.run(len(body), explained, dict(request.headers.items()), body, told)
+            told = failure_attributes(
+                error.status, _DESTINATION, json.dumps(answer, ensure_ascii=False).encode()
+            )
+            letter = await long_messages.run(
+                len(body), add_failure_attributes, dict(request.headers.items()), body, told
+            )
         except InvalidEvent:
             return
         try:
-            await asyncio.get_running_loop().run_in_executor(self._threads, self._sink.keep, *letter)
-        except EventRefused as refusal:
+            await asyncio.get_running_loop().run_in_executor(self._threads, self._sink.store, *letter)
+        except EventRejected as refusal:
             logger.error(
                 "failed to store a rejected event", extra=fields(error=f"the sink returned {refusal}")
             )

@@ -11,7 +11,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Scope
 
-from automation.durable.run_state import hidden
+from automation.durable.run_state import redact_keys
 from automation.errors import PlatformError
 from service.doors import NOTHING, Door, Port
 from service.errors import AccessDenied, NotFound
@@ -138,7 +138,9 @@ def shown_to(holder: Holder, response: Response) -> Response:
     if isinstance(response, StreamingResponse):
         response.body_iterator = _hiding(response.body_iterator)
         return response
-    shown = hidden(bytes(response.body).decode("latin-1")).encode("latin-1")  # leaves all other bytes alone
+    shown = redact_keys(bytes(response.body).decode("latin-1")).encode(
+        "latin-1"
+    )  # leaves all other bytes alone
     if shown != response.body:
         response.body = shown
         response.headers["content-length"] = str(len(shown))
@@ -148,4 +150,4 @@ def shown_to(holder: Holder, response: Response) -> Response:
 async def _hiding(pieces: AsyncIterable[str | bytes | memoryview]) -> AsyncIterator[str | bytes | memoryview]:
     """Yield the pieces of a response; those of logs are texts of whole lines."""
     async for piece in pieces:
-        yield hidden(piece) if isinstance(piece, str) else piece
+        yield redact_keys(piece) if isinstance(piece, str) else piece

@@ -44,7 +44,7 @@ from opentelemetry.trace import SpanKind, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from automation.errors import Fault, PlatformError
-from automation.ports import NOTHING, Attributes, Span, Tracer
+from automation.ports import NULL_SPAN, Attributes, Span, Tracer
 from service import VERSION
 from service.rate_limits import Bucket, Rate
 from service.settings import GRPC, TracingSettings
@@ -85,15 +85,15 @@ class OtlpTracer(Tracer):
     ) -> AbstractContextManager[Span]:
         """Record a span, see `automation.ports.Tracer`."""
         if parent and self._follows and _is_left_out(parent):
-            return NOTHING  # its children keep the sender's context, which says the same
+            return NULL_SPAN  # its children keep the sender's context, which says the same
         context = _below(parent) if parent else _current.get()
         if (context is None and not serves) or (minor and self._minor.take(MINOR_SPANS, time.monotonic())):
-            return NOTHING
+            return NULL_SPAN
         kind = SpanKind.SERVER if serves else SpanKind.INTERNAL
         span = self._tracer.start_span(name, context or Context(), kind, attributes, start_time=began_ns)
         return _recording(span)
 
-    def past(
+    def record_span(
         self,
         name: str,
         *,

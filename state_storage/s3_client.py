@@ -104,7 +104,7 @@ class S3Client:
 
         return self._sent(bucket, key, request, lambda: self._whole(bucket, key, options))
 
-    def open(self, bucket: str, key: str, **options: str) -> Any:
+    def open_runs(self, bucket: str, key: str, **options: str) -> Any:
         """Return the stream of an object's content, or None if it does not exist."""
         found = self._answer(bucket, key, options)
         return found and found["Body"]

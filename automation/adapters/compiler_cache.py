@@ -1,11 +1,11 @@
-"""Keeps a compiler in the registry, with all that it has compiled below the code.
+"""Caches a compiler and its compiled dependencies in the registry.
 
-Where only code has changed, that is compiled with it in seconds, by the steps of its Dockerfile and without
-the compiler's image.
+When only the code changes, the cached compiler runs the Dockerfile's steps in seconds, without the compiler's
+base image.
 
-`python -m automation.adapters.compiler_cache IMAGE` runs beside the executor of a build. If IMAGE is missing
-or old, it makes the folder into which the build packs its compiler (see `source.go`), and pushes what it
-finds there. IMAGE is an ordinary one, which every registry takes, but no container runs it.
+`python -m automation.adapters.compiler_cache IMAGE` runs as a sidecar of the build executor. If IMAGE is
+missing or stale, it creates the folder into which the build archives its compiler (see `source.go`), and
+pushes the contents. IMAGE is an ordinary image that every registry accepts, but no container runs it.
 """
 
 import datetime
@@ -27,32 +27,32 @@ from isal import isal_zlib
 from automation.adapters.registry_client import ImageName, Repository, repository_of
 from automation.errors import DependencyUnavailable
 from automation.source import go
-from automation.source.go import COMPILER_FOLDERS, PACKED, WHOLE
-from automation.source.image_layers import FRESH, Layer, LayerWriter, NotCompiled, NotReplaceable
+from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
+from automation.source.image_layers import MAX_REUSE_AGE, CompileError, Layer, LayerWriter, NotReplaceable
 
 if TYPE_CHECKING or sys.version_info >= (3, 11, 4):
     import tarfile
 else:  # the `data` filter came with that version
     from backports import tarfile
 
-_RENEWED: Final = FRESH / 2
-"""Age from which a build keeps its compiler anew."""
-_MOST_BYTES: Final = 1024**3
-"""Of the packed folders. To fetch more takes longer than a build."""
-_LOOKS_SECONDS: Final = 0.2
+_REFRESH_AGE: Final = MAX_REUSE_AGE / 2
+"""Age at which a build refreshes the cached compiler."""
+_MAX_BYTES: Final = 1024**3
+"""Maximum size of the archives. Downloading more takes longer than a full build."""
+_POLL_SECONDS: Final = 0.2
 _TOOLS: Final = ("asm", "compile", "link")
-_NEEDLESS: Final = {
+_EXCLUDED_PATHS: Final = {
     "GOROOT": ("api/", "bin/gofmt", "doc/", "misc/", "src/cmd/", "test/"),
     "GOMODCACHE": ("cache/vcs/",),
 }
 _MEDIA_TYPE: Final = "application/vnd.oci.image"
-_IN_THE_CODE: Final = re.compile(r"^\S+\.go:\d+:\d+: (?!.*GOPROXY=off)", re.MULTILINE)
-"""An error at a place of the code. With what is kept no module can be fetched, which a build may do."""
+_COMPILE_ERROR: Final = re.compile(r"^\S+\.go:\d+:\d+: (?!.*GOPROXY=off)", re.MULTILINE)
+"""Matches an error in the user's code. Excludes missing modules, which a full build can download."""
 _OFFLINE: Final = {"GOENV": "off", "GOPROXY": "off", "GOTOOLCHAIN": "local"}
 
 
-def keep(repository: Repository, tag: str, folder: Path) -> None:
-    """Push the packed folders of a compiler. Raises DependencyUnavailable, OSError and tarfile.TarError."""
+def push_compiler(repository: Repository, tag: str, folder: Path) -> None:
+    """Push a compiler's archives. Raises DependencyUnavailable, OSError and tarfile.TarError."""
     layers = [_push(repository, folder / name) for name in COMPILER_FOLDERS]
     config = {
         "created": datetime.datetime.now(datetime.UTC).isoformat(),
@@ -73,13 +73,13 @@ def keep(repository: Repository, tag: str, folder: Path) -> None:
     repository.push_manifest(tag, manifest)
 
 
-def unpacked(image: str, folder: Path, environ: Mapping[str, str]) -> Mapping[str, str]:
-    """Unpack a kept compiler into a folder; return the variables that tell it where its parts are.
+def download_compiler(image: str, folder: Path, environ: Mapping[str, str]) -> Mapping[str, str]:
+    """Extract a cached compiler into a folder, and return the environment variables that locate it.
 
     Raises DependencyUnavailable.
     """
     repository = repository_of(image, environ)
-    manifest = fresh(repository, ImageName.parse(image).tag, FRESH)
+    manifest = fresh_manifest(repository, ImageName.parse(image).tag, MAX_REUSE_AGE)
     if manifest is None:
         raise DependencyUnavailable("no compiler was cached in the last 24 hours")
     with ThreadPoolExecutor() as threads:
@@ -87,34 +87,37 @@ def unpacked(image: str, folder: Path, environ: Mapping[str, str]) -> Mapping[st
     return {name: str(folder / name) for name in COMPILER_FOLDERS}
 
 
-def fresh(repository: Repository, tag: str, most: datetime.timedelta) -> dict[str, Any] | None:
-    """Return the manifest of a kept compiler that is younger than this. Raises DependencyUnavailable."""
+def fresh_manifest(repository: Repository, tag: str, max_age: datetime.timedelta) -> dict[str, Any] | None:
+    """Return the cached compiler's manifest if it is younger than `max_age`.
+
+    Raises DependencyUnavailable.
+    """
     manifest = repository.manifest(tag)
     if manifest is None:
         return None
     created = datetime.datetime.fromisoformat(repository.config(manifest)["created"])
-    return manifest if datetime.datetime.now(datetime.UTC) - created < most else None
+    return manifest if datetime.datetime.now(datetime.UTC) - created < max_age else None
 
 
-def compiled(context: Path, folder: Path, tools: Mapping[str, str]) -> Path:
-    """Return the program that a build context gives, made in a new folder.
+def compile_context(context: Path, folder: Path, tools: Mapping[str, str]) -> Path:
+    """Compile a build context in a new folder, and return the path of the binary.
 
-    `tools` are the variables of the kept compiler. Raises NotCompiled, NotReplaceable and
+    `tools` are the cached compiler's environment variables. Raises CompileError, NotReplaceable and
     DependencyUnavailable.
     """
-    files, place = folder / "context", folder / "build"
+    files, build_dir = folder / "context", folder / "build"
     try:
         with tarfile.open(context) as archive:
             archive.extractall(files, filter="data")
-        steps = go.compilation_of((files / "Dockerfile").read_text())
+        steps = go.parse_compilation((files / "Dockerfile").read_text())
         if steps is None:
             raise NotReplaceable("the build has steps other than compilation")
         for source, target in steps.copies:
-            shutil.copytree(files / source, place / target, dirs_exist_ok=True)
+            shutil.copytree(files / source, build_dir / target, dirs_exist_ok=True)
         paths = {"PATH": f"{tools['GOROOT']}/bin:/usr/local/bin:/usr/bin:/bin", "HOME": str(folder)}
-        done = subprocess.run(
+        result = subprocess.run(
             ["sh", "-c", steps.command],
-            cwd=place,
+            cwd=build_dir,
             env={**steps.variables, **tools, **paths, **_OFFLINE},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -124,34 +127,34 @@ def compiled(context: Path, folder: Path, tools: Mapping[str, str]) -> Path:
         )
     except (tarfile.TarError, EOFError, OSError) as error:
         raise DependencyUnavailable(f"cannot compile the code in this container: {error}") from error
-    print(done.stdout, end="", flush=True)  # noqa: T201 - the build's log
-    if done.returncode:
-        if _IN_THE_CODE.search(done.stdout):
-            raise NotCompiled(f"exit status {done.returncode}")
-        raise DependencyUnavailable(f"the compiler exited with status {done.returncode}")
-    return place / steps.program
+    print(result.stdout, end="", flush=True)  # noqa: T201 - the build's log
+    if result.returncode:
+        if _COMPILE_ERROR.search(result.stdout):
+            raise CompileError(f"exit status {result.returncode}")
+        raise DependencyUnavailable(f"the compiler exited with status {result.returncode}")
+    return build_dir / steps.program
 
 
-def _push(repository: Repository, packed: Path) -> Layer:
-    """Push a packed folder without what compiling does not need."""
-    with tempfile.TemporaryFile() as file, tarfile.open(packed) as folder:
+def _push(repository: Repository, archive: Path) -> Layer:
+    """Push an archive as a layer, without the files that compilation does not need."""
+    with tempfile.TemporaryFile() as file, tarfile.open(archive) as folder:
         layer = LayerWriter(file)
         for member in sorted(folder.getmembers(), key=lambda member: member.name):
             path = member.name.removeprefix("./")
-            if member.isfile() and _is_needed(packed.name, path):
-                member.name, member.mode = f"{packed.name}/{path}", 0o755 if member.mode & 0o100 else 0o644
+            if member.isfile() and _is_needed(archive.name, path):
+                member.name, member.mode = f"{archive.name}/{path}", 0o755 if member.mode & 0o100 else 0o644
                 member.uid = member.gid = 0
                 layer.add(member, folder.extractfile(member))
-        made = layer.end()
-        if not repository.has_blob(made.digest):
-            repository.push_blob(made.digest, made.size, file)
-        return made
+        finished_layer = layer.finish()
+        if not repository.has_blob(finished_layer.digest):
+            repository.push_blob(finished_layer.digest, finished_layer.size, file)
+        return finished_layer
 
 
 def _is_needed(folder: str, path: str) -> bool:
     name = path.rpartition("/")[2]
     return not (
-        path.startswith(_NEEDLESS.get(folder, ()))
+        path.startswith(_EXCLUDED_PATHS.get(folder, ()))
         or (path.startswith("pkg/tool/") and name not in _TOOLS)
         or "/testdata/" in path
         or name.endswith(("_test.go", ".zip"))
@@ -160,34 +163,34 @@ def _is_needed(folder: str, path: str) -> bool:
 
 def _unpack(repository: Repository, digest: str, folder: Path) -> None:
     # Python's tarfile takes several times as long for thousands of files, and tar's gzip twice as long.
-    with subprocess.Popen(["tar", "-x", "-f", "-", "-C", folder], stdin=subprocess.PIPE) as unpacking:
-        assert unpacking.stdin
-        packed = isal_zlib.decompressobj(wbits=16 + isal_zlib.MAX_WBITS)
+    with subprocess.Popen(["tar", "-x", "-f", "-", "-C", folder], stdin=subprocess.PIPE) as tar_process:
+        assert tar_process.stdin
+        decompressor = isal_zlib.decompressobj(wbits=16 + isal_zlib.MAX_WBITS)
         try:
-            for piece in repository.pieces(digest):
-                unpacking.stdin.write(packed.decompress(piece))
-            unpacking.stdin.close()
+            for chunk in repository.stream_blob(digest):
+                tar_process.stdin.write(decompressor.decompress(chunk))
+            tar_process.stdin.close()
         except OSError as error:
             raise DependencyUnavailable(f"cannot extract the cached compiler: {error}") from error
-    if unpacking.returncode:
+    if tar_process.returncode:
         raise DependencyUnavailable(
-            f"cannot extract the cached compiler: tar exited with status {unpacking.returncode}"
+            f"cannot extract the cached compiler: tar exited with status {tar_process.returncode}"
         )
 
 
 def main(image: str, environ: Mapping[str, str], ended: threading.Event) -> None:
-    """Keep the compiler of the build beside this, if that is wanted. Raises what `keep` raises."""
+    """Cache the compiler of this pod's build, if needed. Raises the errors of `push_compiler`."""
     repository, tag = repository_of(image, environ), ImageName.parse(image).tag
-    if fresh(repository, tag, _RENEWED):
+    if fresh_manifest(repository, tag, _REFRESH_AGE):
         return
-    folder = Path(environ["BUILDER_OUTPUT"], PACKED)
+    folder = Path(environ["BUILDER_OUTPUT"], COMPILER_ARCHIVES_FOLDER)
     folder.mkdir()
     folder.chmod(0o777)  # the build's command may be another user's
-    while not (folder / WHOLE).exists():
-        if ended.wait(_LOOKS_SECONDS):
+    while not (folder / COMPLETION_MARKER).exists():
+        if ended.wait(_POLL_SECONDS):
             return
-    if sum((folder / name).stat().st_size for name in COMPILER_FOLDERS) < _MOST_BYTES:
-        keep(repository, tag, folder)
+    if sum((folder / name).stat().st_size for name in COMPILER_FOLDERS) < _MAX_BYTES:
+        push_compiler(repository, tag, folder)
         print(f"Cached the compiler as {image}", flush=True)  # noqa: T201
 
 

@@ -17,47 +17,47 @@ from automation.errors import DependencyUnavailable
 
 def fetch(url: str, target: Path, environ: Mapping[str, str]) -> None:
     """Download the object at `s3://bucket/key` to a file. Raises DependencyUnavailable."""
-    if not _fetched(url, target, environ):
-        _fetch_by_client(url, target, environ)
+    if not _try_fetch_with_obstore(url, target, environ):
+        _fetch_with_botocore(url, target, environ)
 
 
-def _fetched(url: str, target: Path, environ: Mapping[str, str]) -> bool:
-    """Download with obstore, which starts half a second sooner, and say whether that went well.
+def _try_fetch_with_obstore(url: str, target: Path, environ: Mapping[str, str]) -> bool:
+    """Download with obstore, which starts half a second faster. Return whether it succeeded.
 
-    botocore finds all other credentials than keys, and repeats requests.
+    The fallback, botocore, supports credentials other than access keys, and retries requests.
     """
-    endpoint, by_path = environ.get("S3_ENDPOINT"), environ.get("S3_FORCE_PATH_STYLE") == "true"
-    if not environ.get("AWS_ACCESS_KEY_ID") or (endpoint and not by_path):
+    endpoint, path_style = environ.get("S3_ENDPOINT"), environ.get("S3_FORCE_PATH_STYLE") == "true"
+    if not environ.get("AWS_ACCESS_KEY_ID") or (endpoint and not path_style):
         return False
     from obstore.exceptions import BaseError
     from obstore.store import S3Store
 
-    place = urlsplit(url)
+    parsed_url = urlsplit(url)
     try:
         store = S3Store(
-            place.netloc,
+            parsed_url.netloc,
             config={"endpoint": endpoint} if endpoint else {},
             region=environ["AWS_REGION"],
             access_key_id=environ["AWS_ACCESS_KEY_ID"],
             secret_access_key=environ["AWS_SECRET_ACCESS_KEY"],
-            virtual_hosted_style_request=not by_path,
+            virtual_hosted_style_request=not path_style,
             client_options={"allow_http": True},
             retry_config={"max_retries": 0},
         )
         with target.open("wb") as file:
-            for piece in store.get(place.path.removeprefix("/")):
-                file.write(piece)
+            for chunk in store.get(parsed_url.path.removeprefix("/")):
+                file.write(chunk)
     except (BaseError, OSError, ValueError):
         return False
     return True
 
 
-def _fetch_by_client(url: str, target: Path, environ: Mapping[str, str]) -> None:
+def _fetch_with_botocore(url: str, target: Path, environ: Mapping[str, str]) -> None:
     import boto3
     from botocore.config import Config
     from botocore.exceptions import BotoCoreError, ClientError
 
-    place = urlsplit(url)
+    parsed_url = urlsplit(url)
     style = "path" if environ.get("S3_FORCE_PATH_STYLE") == "true" else "virtual"
     client = boto3.client(
         "s3",
@@ -66,8 +66,8 @@ def _fetch_by_client(url: str, target: Path, environ: Mapping[str, str]) -> None
         config=Config(s3={"addressing_style": style}, retries={"mode": "standard", "max_attempts": 5}),
     )
     try:
-        answer = client.get_object(Bucket=place.netloc, Key=place.path.removeprefix("/"))
-        with answer["Body"] as body, target.open("wb") as file:
+        response = client.get_object(Bucket=parsed_url.netloc, Key=parsed_url.path.removeprefix("/"))
+        with response["Body"] as body, target.open("wb") as file:
             shutil.copyfileobj(body, file)
     except (BotoCoreError, ClientError) as error:
         raise DependencyUnavailable(f"failed to download the build context {url}: {error}") from error

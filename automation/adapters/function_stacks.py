@@ -1,8 +1,8 @@
-"""Opens functions' stacks: where the settings say, by the engine that they name."""
+"""Creates the deployment engine for function stacks from the settings."""
 
 from typing import Final
 
-from automation.function_stacks.objects import Objects
+from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import DeploymentEngine
 from automation.settings import AutomationSettings
@@ -13,8 +13,8 @@ from state_storage.backend import open_backend
 from state_storage.errors import BackendError
 from state_storage.stack_files import Storage, StorageOptions
 
-HISTORY: Final = 20
-"""Updates in a function's history. Each event adds one, of some 60 KB."""
+HISTORY_LIMIT: Final = 20
+"""Number of updates in a function's history. Each event adds one of about 60 KB."""
 
 
 def create(settings: AutomationSettings) -> DeploymentEngine:
@@ -24,9 +24,9 @@ def create(settings: AutomationSettings) -> DeploymentEngine:
     """
     if settings.engine not in ENGINES:
         raise ValueError(f"engine is {settings.engine!r}; set it to one of {', '.join(ENGINES)}")
-    # For Pulumi and the engine, which can go on with a stack. ConfigMaps are updated in place: replacing one
-    # would leave a running function without it for a moment. With the identifier, an API server with a new
-    # address is still the same cluster, and nothing is replaced.
+    # Configuration for Pulumi and the built-in engine, either of which can take over a stack. ConfigMaps are
+    # updated in place, because replacing one would briefly leave a running function without it. The cluster
+    # identifier prevents replacements when the API server's address changes.
     config = {
         "kubernetes:enableConfigMapMutable": "true",
         "kubernetes:clusterIdentifier": settings.environment,
@@ -43,6 +43,8 @@ def create(settings: AutomationSettings) -> DeploymentEngine:
         backend = open_backend(settings.backend_url)
     except BackendError as error:
         raise ValueError(f"backend_url: {error}") from error
-    storage = Storage(backend, StorageOptions(history_limit=HISTORY, keeps_versions=backend.keeps_versions))
+    storage = Storage(
+        backend, StorageOptions(history_limit=HISTORY_LIMIT, keeps_versions=backend.keeps_versions)
+    )
     client = Client(lambda: connect(Source(kubeconfig=settings.kubeconfig or "")), waits=True)
-    return FunctionStacks(storage, Objects(client), settings.project, config, backend.is_ordered)
+    return FunctionStacks(storage, ObjectClient(client), settings.project, config, backend.is_ordered)

@@ -1,4 +1,4 @@
-"""What an environment's monitoring knows of functions: their calls, and the lines of their logs."""
+"""Reads function metrics and logs from an environment's monitoring stack."""
 
 import base64
 import contextlib
@@ -14,26 +14,26 @@ from prometheus_client.parser import text_string_to_metric_families
 from urllib3.exceptions import HTTPError
 
 from automation.adapters import http
-from automation.adapters.kubernetes import InCluster
+from automation.adapters.kubernetes import NamespaceClient
 from automation.calls.statistics import (
     HOURS,
     MINUTES,
     SLOT_SECONDS,
-    Day,
+    DailyCounts,
     Durations,
     History,
-    Hours,
+    HourlyCounts,
     Instance,
     Points,
 )
 from automation.errors import DependencyUnavailable
-from automation.events.model import IDENTIFIED, FunctionId
-from automation.functions.pods import KEPT_CALLS
+from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.functions.pods import INVOCATION_RECORD_SUFFIX
 from automation.functions.state import FunctionState
 from automation.logs.lines import PodLine
 from automation.logs.sources import DAY, MINUTE
 from automation.ports import Json
-from automation.rollout_watcher import Calls
+from automation.rollout_watcher import InvocationCounts
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests.function import CONTAINER, METRICS_PATH, PORT
@@ -42,9 +42,9 @@ from components.manifests.observability.alerts.delivery import DEPTH
 from components.manifests.observability.alerts.functions import CALLS
 from components.manifests.observability.promql import increase_since_birth, selector
 
-# Reads functions' calls from Prometheus, over its HTTP API: those of a revision, and their history.
+# Reads invocation counts and history from the Prometheus HTTP API.
 #
-# The history has the last hour of a function and the last day of all, each in one request.
+# The history covers the last hour of one function or the last day of all functions, in one request each.
 #
 # `GET /api/v1/query`: https://prometheus.io/docs/prometheus/latest/querying/api/#instant-queries
 # `GET /api/v1/query_range`: https://prometheus.io/docs/prometheus/latest/querying/api/#range-queries
@@ -52,39 +52,39 @@ from components.manifests.observability.promql import increase_since_birth, sele
 METRIC: Final = "knative_lambda_function_invocations_total"
 WINDOW: Final = "1h"
 """Instances that ended earlier do not count."""
-SECONDS: Final = 5.0
-_SHOWN: Final = 200
-_MANY: Final = 100
-"""Waiting events from which a queue is named, as by the alert RabbitMQQueueBacklog."""
-_MOST_QUEUES: Final = 5
+PROMETHEUS_TIMEOUT_SECONDS: Final = 5.0
+_MAX_ERROR_CHARACTERS: Final = 200
+_BACKLOG_THRESHOLD: Final = 100
+"""Queue depth above which a queue is reported. Matches the RabbitMQQueueBacklog alert."""
+_MAX_QUEUES: Final = 5
 _MINUTE: Final = 60
 _HOUR: Final = 3600
-_SERIES: Final = "series"
-"""Label that tells the parts of the answer apart."""
+_SERIES_LABEL: Final = "series"
+"""Label that distinguishes the series in a response."""
 
-_Found = TypeVar("_Found")
+_Result = TypeVar("_Result")
 
 
 def revision_query(namespace: str, revision: str) -> str:
-    """Return the PromQL for a revision's calls by `status`, of all its instances since they started.
+    """Return the PromQL for a revision's invocations by `status`, across all its instances.
 
-    An instance's counter starts at 0, so its maximum is the number of all its calls, however short it lives.
-    `rate` would need two scrapes of each instance. Both names are DNS labels, and need no quoting.
+    An instance's counter starts at 0, so its maximum is its total, however short-lived the instance is.
+    `rate` would need two scrapes of each instance. Both names are DNS labels and need no quoting.
     """
-    calls = f'{METRIC}{{namespace="{namespace}",revision="{revision}"}}'
-    return f"sum by (status) (max_over_time({calls}[{WINDOW}]))"
+    series = f'{METRIC}{{namespace="{namespace}",revision="{revision}"}}'
+    return f"sum by (status) (max_over_time({series}[{WINDOW}]))"
 
 
 def backlog_query(namespace: str) -> str:
     """Return the PromQL for the longest queues of Triggers, which are named `{namespace}.{trigger}.{uid}`."""
     queues = selector(DEPTH, f'queue=~"{namespace}[.].+"')
-    return f"topk({_MOST_QUEUES}, max by (queue) ({queues}) > {_MANY})"
+    return f"topk({_MAX_QUEUES}, max by (queue) ({queues}) > {_BACKLOG_THRESHOLD})"
 
 
 class Prometheus:
     """A client of Prometheus, for the functions of one namespace. Thread-safe."""
 
-    def __init__(self, url: str, namespace: str, seconds: float = SECONDS) -> None:
+    def __init__(self, url: str, namespace: str, seconds: float = PROMETHEUS_TIMEOUT_SECONDS) -> None:
         self._url = f"{url.rstrip('/')}/api/v1"
         self._namespace = namespace
         self._pool = urllib3.PoolManager(timeout=urllib3.Timeout(total=seconds), retries=False)
@@ -92,99 +92,104 @@ class Prometheus:
     def close(self) -> None:
         self._pool.clear()
 
-    def _ask(self, path: str, what: str, read: Callable[[list[Json]], _Found], **fields: str) -> _Found:
-        """Return what `read` makes of the series in an answer. Raises DependencyUnavailable."""
+    def _query(self, path: str, what: str, read: Callable[[list[Json]], _Result], **fields: str) -> _Result:
+        """Run a query and return its series as parsed by `parse`. Raises DependencyUnavailable."""
         try:
-            answer = json.loads(self._pool.request("GET", f"{self._url}/{path}", fields=fields).data)
-            if answer["status"] != "success":
-                raise ValueError(str(answer.get("error", answer["status"])))
-            return read(answer["data"]["result"])
+            response = json.loads(self._pool.request("GET", f"{self._url}/{path}", fields=fields).data)
+            if response["status"] != "success":
+                raise ValueError(str(response.get("error", response["status"])))
+            return read(response["data"]["result"])
         except (HTTPError, ValueError, KeyError, TypeError, IndexError) as error:
-            shown = str(error)[:_SHOWN]
-            raise DependencyUnavailable(f"cannot query Prometheus for {what}: {shown}") from error
+            detail = str(error)[:_MAX_ERROR_CHARACTERS]
+            raise DependencyUnavailable(f"cannot query Prometheus for {what}: {detail}") from error
 
 
 class PrometheusCalls(Prometheus):
-    """See CallCounts."""
+    """See InvocationMetrics."""
 
-    def calls(self, revision: str) -> Calls:
-        asked = revision_query(self._namespace, revision)
-        return self._ask("query", f"the invocations of {revision}", _calls, query=asked)
+    def invocation_counts(self, revision: str) -> InvocationCounts:
+        promql = revision_query(self._namespace, revision)
+        return self._query("query", f"the invocations of {revision}", _parse_counts, query=promql)
 
     def backlog(self) -> Mapping[str, int]:
-        return self._ask("query", "queued events", _backlog, query=backlog_query(self._namespace))
+        return self._query("query", "queued events", _parse_backlog, query=backlog_query(self._namespace))
 
 
-def _calls(series: list[Json]) -> Calls:
-    by_status = {one["metric"].get("status", ""): float(one["value"][1]) for one in series}
-    return Calls(total=round(sum(by_status.values())), failed=round(by_status.get("error", 0)))
+def _parse_counts(series: list[Json]) -> InvocationCounts:
+    by_status = {sample["metric"].get("status", ""): float(sample["value"][1]) for sample in series}
+    return InvocationCounts(total=round(sum(by_status.values())), failed=round(by_status.get("error", 0)))
 
 
-def _backlog(series: list[Json]) -> dict[str, int]:
-    return {one["metric"]["queue"].split(".")[1]: round(float(one["value"][1])) for one in series}
+def _parse_backlog(series: list[Json]) -> dict[str, int]:
+    return {sample["metric"]["queue"].split(".")[1]: round(float(sample["value"][1])) for sample in series}
 
 
-def query(namespace: str, function: str) -> str:
+def history_query(namespace: str, function: str) -> str:
     """Return the PromQL for a History. The names are DNS labels, and need no quoting."""
-    own = (f'namespace="{namespace}"', f'function="{function}"')
+    matchers = (f'namespace="{namespace}"', f'function="{function}"')
     window = f"{_MINUTE}s"
-    buckets = selector("knative_lambda_function_duration_seconds_bucket", *own)
-    taken = increase_since_birth(buckets, window, "le")
-    running = selector("knative_lambda_function_in_flight", *own)
-    # `>= 0` removes NaN, which is the quantile of no calls.
-    parts = {
-        "calls": increase_since_birth(selector(METRIC, *own), window),
-        "errors": increase_since_birth(selector(METRIC, *own, 'status="error"'), window),
-        "median": f"histogram_quantile(0.5, {taken}) >= 0",
-        "slow": f"histogram_quantile(0.95, {taken}) >= 0",
+    buckets = selector("knative_lambda_function_duration_seconds_bucket", *matchers)
+    bucket_increase = increase_since_birth(buckets, window, "le")
+    running = selector("knative_lambda_function_in_flight", *matchers)
+    # `>= 0` removes NaN, which is the quantile when there are no invocations.
+    expressions = {
+        "calls": increase_since_birth(selector(METRIC, *matchers), window),
+        "errors": increase_since_birth(selector(METRIC, *matchers, 'status="error"'), window),
+        "median": f"histogram_quantile(0.5, {bucket_increase}) >= 0",
+        "slow": f"histogram_quantile(0.95, {bucket_increase}) >= 0",
         "instances": f"count(present_over_time({running}[{window}]))",
     }
     return " or ".join(
-        f'label_replace({part}, "{_SERIES}", "{name}", "", "")' for name, part in parts.items()
+        f'label_replace({expression}, "{_SERIES_LABEL}", "{name}", "", "")'
+        for name, expression in expressions.items()
     )
 
 
 def day_query(namespace: str) -> str:
-    """Return the PromQL for the calls of an hour, by function and status.
+    """Return the PromQL for one hour's invocations, by function and status.
 
-    The environment's rule sums them up every five minutes. 59 minutes have the last twelve of these sums,
-    also where a range includes its beginning, as in Prometheus 2.
+    A recording rule sums them every five minutes. A 59-minute range contains the last twelve sums, even if
+    ranges include their start, as in Prometheus 2.
     """
     recorded = selector(CALLS, f'namespace="{namespace}"')
     return f"sum_over_time({recorded}[59m:{SLOT_SECONDS}s])"
 
 
 class PrometheusHistory(Prometheus):
-    """See CallHistory."""
+    """See StatisticsSource."""
 
-    _day: tuple[float, Day] | None = None
-    """The latest day that was read, with its end."""
+    _day: tuple[float, DailyCounts] | None = None
+    """The end time and data of the last day that was read."""
 
     def history(self, function: FunctionId) -> History:
         start = time.time() - (MINUTES - 1) * _MINUTE
-        return self._range(query(self._namespace, function.name), start, MINUTES, _MINUTE, _history)
+        return self._query_range(
+            history_query(self._namespace, function.name), start, MINUTES, _MINUTE, _parse_history
+        )
 
-    def day(self) -> Day:
+    def day(self) -> DailyCounts:
         end = time.time() // SLOT_SECONDS * SLOT_SECONDS
         if self._day is None or self._day[0] != end:
             start = end - (HOURS - 1) * _HOUR
-            self._day = end, self._range(day_query(self._namespace), start, HOURS, _HOUR, _day)
+            self._day = end, self._query_range(day_query(self._namespace), start, HOURS, _HOUR, _parse_day)
         return self._day[1]
 
-    def _range(
-        self, query: str, start: float, count: int, step: int, read: Callable[[Iterable["_Series"]], _Found]
-    ) -> _Found:
-        """Return what `read` makes of a query's series at `count` moments. Raises DependencyUnavailable."""
+    def _query_range(
+        self, query: str, start: float, count: int, step: int, parse: Callable[[Iterable["_Series"]], _Result]
+    ) -> _Result:
+        """Run a range query with `count` steps and parse its series. Raises DependencyUnavailable."""
 
-        def points(series: list[Json]) -> _Found:
-            return read([_Series(one["metric"], one["values"], start, count, step) for one in series])
+        def points(series: list[Json]) -> _Result:
+            return parse(
+                [_Series(result["metric"], result["values"], start, count, step) for result in series]
+            )
 
         times = {"start": f"{start:.3f}", "end": f"{start + (count - 1) * step:.3f}", "step": str(step)}
-        return self._ask("query_range", "invocations", points, query=query, **times)
+        return self._query("query_range", "invocations", points, query=query, **times)
 
 
 class _Series(NamedTuple):
-    """One series of an answer."""
+    """One series of a response."""
 
     labels: Mapping[str, str]
     values: Iterable[tuple[float, str]]
@@ -193,18 +198,18 @@ class _Series(NamedTuple):
     step: int
 
     def points(self, missing: float = 0) -> list[float]:
-        """Return a value for each moment. Prometheus leaves out those without one: they get `missing`."""
+        """Return a value for each step, with `missing` for steps that Prometheus omitted."""
         points = [missing] * self.length
-        for moment, text in self.values:
-            points[round((moment - self.start) / self.step)] = float(text)
+        for timestamp, text in self.values:
+            points[round((timestamp - self.start) / self.step)] = float(text)
         return points
 
 
-def _history(found: Iterable[_Series]) -> History:
-    parts = {one.labels[_SERIES]: one for one in found}
+def _parse_history(all_series: Iterable[_Series]) -> History:
+    by_name = {series.labels[_SERIES_LABEL]: series for series in all_series}
 
     def points(name: str, missing: float = 0) -> Points:
-        return parts[name].points(missing) if name in parts else [missing] * MINUTES
+        return by_name[name].points(missing) if name in by_name else [missing] * MINUTES
 
     return History(
         calls=points("calls"),
@@ -215,105 +220,118 @@ def _history(found: Iterable[_Series]) -> History:
     )
 
 
-def _day(found: Iterable[_Series]) -> Day:
-    """Return the day of calls by function and status."""
-    functions = defaultdict[str, Hours](Hours)
-    for one in found:
-        own, points = functions[one.labels["function"]], one.points()
-        own.calls = [before + more for before, more in zip(own.calls, points, strict=True)]
-        if one.labels["status"] == "error":
-            own.errors = points
-    return Day(functions=functions)
+def _parse_day(all_series: Iterable[_Series]) -> DailyCounts:
+    """Aggregate one day's invocations by function and status."""
+    functions = defaultdict[str, HourlyCounts](HourlyCounts)
+    for series in all_series:
+        hours, points = functions[series.labels["function"]], series.points()
+        hours.calls = [total + count for total, count in zip(hours.calls, points, strict=True)]
+        if series.labels["status"] == "error":
+            hours.errors = points
+    return DailyCounts(functions=functions)
 
 
-# Reads call metrics from functions' pods, for a platform without Prometheus.
+# Scrapes invocation metrics from function pods, for a platform without Prometheus.
 #
-# With network policies, only Prometheus may connect to them. On the local platform a pod's port may differ
-# from the declared one; an annotation has the actual port.
+# With network policies, only Prometheus may connect to the pods. On the local platform, a pod's port may
+# differ from the declared one. An annotation has the actual port.
 
-POD_SECONDS: Final = 1.0
-_FAMILY: Final = "knative_lambda_function_duration_seconds"
-_PORTS: Final = "node.local/ports"
+POD_TIMEOUT_SECONDS: Final = 1.0
+_DURATION_METRIC: Final = "knative_lambda_function_duration_seconds"
+_PORTS_ANNOTATION: Final = "node.local/ports"
 
 
-class PodMetrics(InCluster):
+class PodMetrics(NamespaceClient):
     """See Instances."""
 
-    _WHAT = "cannot list function pods"
+    _ERROR_PREFIX = "cannot list function pods"
 
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
-        self._http = urllib3.PoolManager(timeout=urllib3.Timeout(total=POD_SECONDS), retries=False)
+        self._http = urllib3.PoolManager(timeout=urllib3.Timeout(total=POD_TIMEOUT_SECONDS), retries=False)
 
-    def look(self) -> Iterator[Instance]:
-        for pod in self._all(self._pods, f"app.kubernetes.io/component=function,{IDENTIFIED}"):
+    def scrape(self) -> Iterator[Instance]:
+        for pod in self._list(self._pods, f"app.kubernetes.io/component=function,{HAS_FUNCTION_LABELS}"):
             if pod.get("status", {}).get("phase") != "Running":
                 continue
-            # A request fails if the pod is about to end, or if a foreign image has other metrics.
+            # This fails if the pod is terminating, or if a custom image exposes other metrics.
             with contextlib.suppress(HTTPError, ValueError, KeyError, OverflowError):
-                text = self._http.request("GET", address(pod)).data.decode()
-                yield Instance(FunctionId.labelled(pod), pod["metadata"]["name"], durations(text))
+                text = self._http.request("GET", metrics_url(pod)).data.decode()
+                yield Instance(FunctionId.from_labels(pod), pod["metadata"]["name"], parse_durations(text))
 
     def close(self) -> None:
         super().close()
         self._http.clear()
 
 
-def address(pod: Mapping[str, Any]) -> str:
+def metrics_url(pod: Mapping[str, Any]) -> str:
     """Return the metrics URL of a running pod."""
-    said = pod["metadata"].get("annotations") or {}
-    moved, path = json.loads(said.get(_PORTS, "{}")), said.get(METRICS_PATH, "/metrics")
-    return f"http://{pod['status']['podIP']}:{moved.get(str(PORT), PORT)}{path}"
+    annotations = pod["metadata"].get("annotations") or {}
+    port_map, path = (
+        json.loads(annotations.get(_PORTS_ANNOTATION, "{}")),
+        annotations.get(METRICS_PATH, "/metrics"),
+    )
+    return f"http://{pod['status']['podIP']}:{port_map.get(str(PORT), PORT)}{path}"
 
 
-def durations(text: str) -> Durations:
-    """Return the call durations in an instance's metrics. Raises ValueError, KeyError, OverflowError."""
-    samples = (one for family in text_string_to_metric_families(text) for one in family.samples)
+def parse_durations(text: str) -> Durations:
+    """Parse the invocation durations in an instance's metrics.
+
+    Raises ValueError, KeyError or OverflowError.
+    """
+    samples = (sample for family in text_string_to_metric_families(text) for sample in family.samples)
     return {
-        (one.labels["status"], float(one.labels["le"])): int(one.value)
-        for one in samples
-        if one.name == f"{_FAMILY}_bucket"
+        (sample.labels["status"], float(sample.labels["le"])): int(sample.value)
+        for sample in samples
+        if sample.name == f"{_DURATION_METRIC}_bucket"
     }
 
 
-# Reads the lines of functions' logs from Loki, where an environment collects its pods' logs there.
+# Reads function logs from Loki, if the environment collects pod logs there.
 #
 # `GET /loki/api/v1/query_range`: https://grafana.com/docs/loki/latest/reference/loki-http-api/
-# The labels `namespace`, `pod` and `container` are those that Grafana Alloy and Promtail set.
+# Grafana Alloy and Promtail set the labels `namespace`, `pod` and `container`.
 
-LOKI_SECONDS: Final = 15.0
+LOKI_TIMEOUT_SECONDS: Final = 15.0
 CONNECT_SECONDS: Final = 3.0
-"""The lines of living pods wait for that."""
-PAGE: Final = 5000
-"""Lines of one answer; Loki allows as many unless it is configured otherwise."""
-_AROUND: Final = 15
-"""More revisions than a function remembers, and few enough for the 5 KB that Loki allows a query."""
-OLDEST: Final = 30 * DAY
-"""How far back is looked, which Loki limits to 30 days and an hour unless it is configured otherwise."""
+"""Connect timeout. It also delays the logs of running pods."""
+PAGE_SIZE: Final = 5000
+"""Lines per response, which is Loki's default limit."""
+_REVISION_RANGE: Final = 15
+"""Exceeds the number of revisions that a function retains, but fits Loki's 5 KB query limit."""
+MAX_LOOKBACK: Final = 30 * DAY
+"""Maximum query range. Loki's default limit is 30 days and one hour."""
 
 
-def pods_of(function: FunctionId, recorded: Callable[[FunctionId], FunctionState]) -> str:
-    """Return a regular expression of the names of a function's pods; DNS labels need no quoting.
+def pod_name_pattern(function: FunctionId, recorded: Callable[[FunctionId], FunctionState]) -> str:
+    """Return a regular expression for a function's pod names. DNS labels need no quoting.
 
-    Those of a long name share their beginning with other functions, and go on with a hash for each revision.
-    Then the revisions around the last one that the record knows are named.
+    With a long function name, the pod name is a prefix that other functions may share, followed by a hash for
+    each revision. In that case the expression lists the revisions around the last recorded one.
     """
     first = naming.revision_pods(f"{function.name}-00001")
     if first.startswith(f"{function.name}-00001"):
         return first.replace(f"{function.name}-00001", f"{function.name}-[0-9]{{5}}") + ".+"
-    last = max((int(one.revision[-5:]) for one in recorded(function).deployments if one.revision), default=0)
-    numbers = range(max(1, last - _AROUND), last + _AROUND)
-    return f"({'|'.join(naming.revision_pods(f'{function.name}-{one:05d}') for one in numbers)}).+"
+    last = max(
+        (
+            int(deployment.revision[-5:])
+            for deployment in recorded(function).deployments
+            if deployment.revision
+        ),
+        default=0,
+    )
+    numbers = range(max(1, last - _REVISION_RANGE), last + _REVISION_RANGE)
+    return f"({'|'.join(naming.revision_pods(f'{function.name}-{number:05d}') for number in numbers)}).+"
 
 
 def log_query(namespace: str, pods: str, text: str = "") -> str:
-    """Return the LogQL for the lines of a function's pods that hold a text."""
-    holding = f" |= {json.dumps(text, ensure_ascii=False)}" if text else ""
-    return logql.lines(namespace, pods, f'container="{CONTAINER}"') + holding
+    """Return the LogQL for the log lines of a function's pods that contain `text`."""
+    line_filter = f" |= {json.dumps(text, ensure_ascii=False)}" if text else ""
+    return logql.lines(namespace, pods, f'container="{CONTAINER}"') + line_filter
 
 
 class Loki:
-    """See KeptLines. Thread-safe."""
+    """See StoredLogSource. Thread-safe."""
 
     def __init__(self, settings: AutomationSettings, recorded: Callable[[FunctionId], FunctionState]) -> None:
         url = settings.functions.loki_uri
@@ -322,73 +340,75 @@ class Loki:
         self._namespace = settings.namespace
         self._tenant = settings.functions.loki_tenant
         self._login_file = settings.loki_login_file
-        timeout = urllib3.Timeout(connect=CONNECT_SECONDS, total=LOKI_SECONDS)
+        timeout = urllib3.Timeout(connect=CONNECT_SECONDS, total=LOKI_TIMEOUT_SECONDS)
         self._pool = http.proxied_pool(url, timeout=timeout, retries=False)
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
-        pods, now = pods_of(function, self._recorded), time.time_ns()
-        start = max(since + 1, now - OLDEST)
+        pods, now = pod_name_pattern(function, self._recorded), time.time_ns()
+        start = max(since + 1, now - MAX_LOOKBACK)
         if tail:
-            yield from _logged(self._page(pods, start, now, min(tail, PAGE), "backward"))
+            yield from _visible_lines(self._fetch_page(pods, start, now, min(tail, PAGE_SIZE), "backward"))
             return
-        known: set[PodLine] = set()
-        """Lines of the moment that the next page begins with."""
-        while found := sorted(self._page(pods, start, now, PAGE, "forward")):
-            yield from _logged(line for line in found if line not in known)
-            last = found[-1].at
-            known = {line for line in found if line.at == last}
+        seen: set[PodLine] = set()
+        """Lines at the timestamp with which the next page starts."""
+        while page := sorted(self._fetch_page(pods, start, now, PAGE_SIZE, "forward")):
+            yield from _visible_lines(line for line in page if line not in seen)
+            last = page[-1].at
+            seen = {line for line in page if line.at == last}
             start = last if last > start else last + 1
-            if len(found) < PAGE:
+            if len(page) < PAGE_SIZE:
                 return
 
-    def holding(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
-        """See KeptLines. Calls of more than a minute are without what they printed first."""
-        pods, since = pods_of(function, self._recorded), max(since, time.time_ns() - OLDEST)
-        times = sorted(line.at for line in self._page(pods, since, until, PAGE, "backward", text))
+    def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
+        """See StoredLogSource. Invocations longer than a minute lose their first lines."""
+        pods, since = pod_name_pattern(function, self._recorded), max(since, time.time_ns() - MAX_LOOKBACK)
+        times = sorted(line.at for line in self._fetch_page(pods, since, until, PAGE_SIZE, "backward", text))
         spans = list[tuple[int, int]]()
         for at in times:
-            begun = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
-            spans.append((begun, at))
+            span_start = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
+            spans.append((span_start, at))
         for start, end in reversed(spans):
-            yield _logged(self._page(pods, max(start, since), end + 1, PAGE, "forward"))
+            yield _visible_lines(self._fetch_page(pods, max(start, since), end + 1, PAGE_SIZE, "forward"))
 
     def close(self) -> None:
         """Release connections."""
         self._pool.clear()
 
-    def _page(
-        self, pods: str, start: int, end: int, limit: int, way: str, text: str = ""
+    def _fetch_page(
+        self, pods: str, start: int, end: int, limit: int, direction: str, text: str = ""
     ) -> Iterator[PodLine]:
         fields = {
             "query": log_query(self._namespace, pods, text),
             "start": str(start),
             "end": str(end),
             "limit": str(limit),
-            "direction": way,
+            "direction": direction,
         }
         try:
-            answer = self._pool.request("GET", self._url, fields=fields, headers=self._headers())
-            if answer.status != 200:
-                raise ValueError(answer.data.decode("utf-8", "replace"))
-            streams: list[Mapping[str, Any]] = json.loads(answer.data)["data"]["result"]
+            response = self._pool.request("GET", self._url, fields=fields, headers=self._headers())
+            if response.status != 200:
+                raise ValueError(response.data.decode("utf-8", "replace"))
+            streams: list[Mapping[str, Any]] = json.loads(response.data)["data"]["result"]
             for stream in streams:
                 pod = str(stream["stream"]["pod"])
                 for at, text, *_ in stream["values"]:
                     yield PodLine(int(at), pod, None, str(text).rstrip("\n"))
         except (HTTPError, OSError, ValueError, KeyError, TypeError) as error:
-            raise DependencyUnavailable(f"cannot query Loki for logs: {str(error)[:_SHOWN]}") from error
+            raise DependencyUnavailable(
+                f"cannot query Loki for logs: {str(error)[:_MAX_ERROR_CHARACTERS]}"
+            ) from error
 
     def _headers(self) -> dict[str, str]:
-        """Return the tenant and the login, whose file may change."""
+        """Return the tenant and authorization headers. The credentials file may change at any time."""
         headers = {"X-Scope-OrgID": self._tenant} if self._tenant else {}
-        login = self._login_file.read_text().strip() if self._login_file else ""
-        if ":" in login:
-            headers["Authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
-        elif login:
-            headers["Authorization"] = f"Bearer {login}"
+        credentials = self._login_file.read_text().strip() if self._login_file else ""
+        if ":" in credentials:
+            headers["Authorization"] = f"Basic {base64.b64encode(credentials.encode()).decode()}"
+        elif credentials:
+            headers["Authorization"] = f"Bearer {credentials}"
         return headers
 
 
-def _logged(lines: Iterable[PodLine]) -> list[PodLine]:
-    """Return lines in their order, without the calls that runtimes hand over."""
-    return sorted(line for line in lines if not line.text.endswith(KEPT_CALLS))
+def _visible_lines(lines: Iterable[PodLine]) -> list[PodLine]:
+    """Sort the lines, and drop the invocation records that runtimes emit."""
+    return sorted(line for line in lines if not line.text.endswith(INVOCATION_RECORD_SUFFIX))

@@ -17,11 +17,17 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from automation.adapters import code_layer, registry_client
 from automation.adapters.http import proxied_pool
-from automation.adapters.registry_client import TIMEOUT, AccessRefused, ImageName, Repository, login_in
+from automation.adapters.registry_client import (
+    TIMEOUT,
+    ImageName,
+    RegistryAccessDenied,
+    Repository,
+    read_docker_auth,
+)
 from automation.errors import DependencyUnavailable
-from automation.ports import Destination
+from automation.ports import ImageRegistry
 from automation.settings import AutomationSettings
-from automation.source.image_layers import Pushed
+from automation.source.image_layers import PushedImage
 from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
@@ -29,44 +35,46 @@ from state_storage.s3_retries import error_code
 
 _LOG: Final = logging.getLogger(__name__)
 
-# Any registry but ECR, by the OCI distribution API.
+# Any registry except ECR, through the OCI distribution API.
 #
-# These registries create a repository with its first push, and tags can be changed. Requests use the
-# credentials for pulling functions' images, if there are any, or those for pushing where the service may
-# push.
+# These registries create a repository on the first push, and their tags are mutable. Requests use the pull
+# credentials for function images, if any, or the push credentials if the control plane may push.
 
 RETRY: Final = urllib3.Retry(total=2, connect=0, read=1, status=0, other=0)
-"""Repeats a read, as a kept connection may be dead. Error statuses are not retried: a function's events wait
-meanwhile."""
+"""Retries a read once, because a pooled connection may be dead.
+
+Error statuses are not retried, because that would delay the function's events.
+"""
 
 
-class OciRegistry(Destination):
-    """See Destination."""
+class OciRegistry(ImageRegistry):
+    """See ImageRegistry."""
 
     def __init__(self, settings: AutomationSettings) -> None:
         self._settings = settings
-        reached = settings.registry_options.push_address or settings.registry
-        self._host = reached
+        address = settings.registry_options.push_address or settings.registry
+        self._host = address
         scheme = "http" if settings.registry_options.insecure else "https"
-        self._http = proxied_pool(f"{scheme}://{reached}/v2", timeout=TIMEOUT, retries=RETRY)
+        self._http = proxied_pool(f"{scheme}://{address}/v2", timeout=TIMEOUT, retries=RETRY)
 
-    def find(self, image: str) -> Pushed | None:
-        """See Destination. None without permission to read; images of other registries need another login.
+    def find(self, image: str) -> PushedImage | None:
+        """See ImageRegistry. Returns None without read permission, and for images of other registries.
 
-        No registry listens at the local platform's address, or somebody else's.
+        Other registries need other credentials. The local platform's registry address has either no registry
+        or an unrelated one.
         """
         host, repository, tag, digest = ImageName.parse(image)
         if self._settings.environment == "local" or host != self._settings.registry:
             return None
         try:
             return self._repository(repository).find(digest or tag or "latest")
-        except AccessRefused as error:
+        except RegistryAccessDenied as error:
             _LOG.warning(
                 "registry lookup failed", extra={"kl_repository": repository, "kl_error": str(error)}
             )
             return None
 
-    def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
+    def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
         return code_layer.push(self._repository(ImageName.parse(image).repository), reused, image, context)
 
     def close(self) -> None:
@@ -79,7 +87,7 @@ class OciRegistry(Destination):
             self._http,
             self._host,
             name,
-            lambda: login_in(settings.registry_login_file, *names),
+            lambda: read_docker_auth(settings.registry_login_file, *names),
             insecure=settings.registry_options.insecure,
         )
 
@@ -88,76 +96,79 @@ class OciRegistry(Destination):
 #
 # A new repository gets the same settings as from the Pulumi stack. An existing one is not changed.
 
-REMEMBERED_SECONDS: Final = 600.0
+EXISTENCE_CACHE_SECONDS: Final = 600.0
 """How long a repository that was found is assumed to exist."""
 
 UNTAGGED_DAYS: Final = 1
-_DENIALS: Final = frozenset({"AccessDeniedException", "AccessDenied"})
+_ACCESS_DENIED_CODES: Final = frozenset({"AccessDeniedException", "AccessDenied"})
 _DENIED: Final[dict[str, Any]] = {}
-"""Takes the place of a response without permission to read."""
-_TEXT_CHARACTERS: Final = 256
+"""Sentinel that replaces the response if read permission is denied."""
+_MAX_ERROR_CHARACTERS: Final = 256
 
 
-def create(settings: AutomationSettings) -> Destination:
+def create(settings: AutomationSettings) -> ImageRegistry:
     """Return the destination for the registry in the settings."""
-    place = aws_regions.of_registry(settings.registry)
-    return Ecr(settings, place) if place else OciRegistry(settings)
+    cloud = aws_regions.of_registry(settings.registry)
+    return Ecr(settings, cloud) if cloud else OciRegistry(settings)
 
 
-class Ecr(Destination):
-    """A Destination: the functions' repository and that of cached layers, in one account and region."""
+class Ecr(ImageRegistry):
+    """A Destination for the function and layer cache repositories in one AWS account and region."""
 
-    def __init__(self, settings: AutomationSettings, place: Cloud) -> None:
+    def __init__(self, settings: AutomationSettings, cloud: Cloud) -> None:
         self._settings = settings
-        self._account = place.account
-        self._region = place.region
-        self._made: Any = None
+        self._account = cloud.account
+        self._region = cloud.region
+        self._cached_client: Any = None
         self._lock = threading.Lock()
-        self._seen: dict[str, float] = {}
+        self._exists_until: dict[str, float] = {}
         """Repositories, with the time until which they are assumed to exist."""
 
-    def is_taken(self, image: str) -> bool:
-        """See Destination. Without permission to read, the build goes on, and its push finds a taken tag."""
+    def is_tag_taken(self, image: str) -> bool:
+        """See ImageRegistry.
+
+        Without read permission, the build proceeds and its push detects the conflict.
+        """
         if not self._settings.registry_options.immutable:
             return False
-        return bool(self._find({"imageTag": ImageName.parse(image).tag}))
+        return bool(self._describe_image({"imageTag": ImageName.parse(image).tag}))
 
-    def find(self, image: str) -> Pushed | None:
-        """See Destination. None without permission to read, and for images of other repositories.
+    def find(self, image: str) -> PushedImage | None:
+        """See ImageRegistry. None without permission to read, and for images of other repositories.
 
         The local platform's builds push nowhere.
         """
         host, repository, tag, digest = ImageName.parse(image)
-        own = (host, repository) == (self._settings.registry, self._settings.repository)
-        if self._settings.environment == "local" or not own:
+        is_function_repository = (host, repository) == (self._settings.registry, self._settings.repository)
+        if self._settings.environment == "local" or not is_function_repository:
             return None
-        found = self._find({"imageDigest": digest} if digest else {"imageTag": tag or "latest"})
-        if found is _DENIED:
+        response = self._describe_image({"imageDigest": digest} if digest else {"imageTag": tag or "latest"})
+        if response is _DENIED:
             return None
-        (detail,) = found["imageDetails"] if found else ({},)
-        return Pushed(digest=detail.get("imageDigest", ""), image_bytes=detail.get("imageSizeInBytes"))
+        (detail,) = response["imageDetails"] if response else ({},)
+        return PushedImage(digest=detail.get("imageDigest", ""), image_bytes=detail.get("imageSizeInBytes"))
 
-    def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
+    def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
         host, name, *_ = ImageName.parse(image)
         with proxied_pool(f"https://{host}/v2", timeout=TIMEOUT, retries=RETRY) as http:
-            login = partial(registry_client.login_of, self._client)
+            login = partial(registry_client.fetch_ecr_auth, self._client)
             repository = Repository(http, host, name, login, insecure=False)
             return code_layer.push(repository, reused, image, context)
 
-    def make_ready(self) -> None:
+    def ensure_repositories(self) -> None:
         settings = self._settings
         options = settings.registry_options
-        self._make(settings.repository, options.immutable, options.retention_days)
-        self._make(settings.cache_repository, immutable=False, expire_days=options.cache_days)
+        self._ensure_repository(settings.repository, options.immutable, options.retention_days)
+        self._ensure_repository(settings.cache_repository, immutable=False, expire_days=options.cache_days)
 
     def close(self) -> None:
-        if self._made is not None:
-            self._made.close()
+        if self._cached_client is not None:
+            self._cached_client.close()
 
-    def _find(self, image: dict[str, str]) -> dict[str, Any] | None:
-        """Return ECR's details of a function's image; None if there is none, _DENIED as `_ask`."""
+    def _describe_image(self, image: dict[str, str]) -> dict[str, Any] | None:
+        """Return ECR's details of an image, None if it is missing, or _DENIED without permission."""
         repository = self._settings.repository
-        return self._ask(
+        return self._request(
             f"{repository} {next(iter(image.values()))}",
             lambda: self._client.describe_images(
                 registryId=self._account, repositoryName=repository, imageIds=[image]
@@ -165,31 +176,33 @@ class Ecr(Destination):
             {"ImageNotFoundException", "RepositoryNotFoundException"},
         )
 
-    def _make(self, name: str, immutable: bool, expire_days: int) -> None:
-        if time.monotonic() < self._seen.get(name, 0.0):
+    def _ensure_repository(self, name: str, immutable: bool, expire_days: int) -> None:
+        if time.monotonic() < self._exists_until.get(name, 0.0):
             return
         owner = {"registryId": self._account}
-        there = self._ask(
+        existing = self._request(
             name,
             lambda: self._client.describe_repositories(**owner, repositoryNames=[name]),
             {"RepositoryNotFoundException"},
         )
-        if there is None:
-            wanted = self._wanted(name, immutable)
-            self._must(
-                name, "ecr:CreateRepository", lambda: self._client.create_repository(**owner, **wanted)
+        if existing is None:
+            repository_settings = self._repository_settings(name, immutable)
+            self._request_with_permission(
+                name,
+                "ecr:CreateRepository",
+                lambda: self._client.create_repository(**owner, **repository_settings),
             )
             policy = json.dumps(manifests.expiry(expire_days, UNTAGGED_DAYS))
-            place = {**owner, "repositoryName": name}
-            self._must(
+            repository_id = {**owner, "repositoryName": name}
+            self._request_with_permission(
                 name,
                 "ecr:PutLifecyclePolicy",
-                lambda: self._client.put_lifecycle_policy(**place, lifecyclePolicyText=policy),
+                lambda: self._client.put_lifecycle_policy(**repository_id, lifecyclePolicyText=policy),
             )
             _LOG.info("created repository", extra={"kl_repository": name})
-        self._seen[name] = time.monotonic() + REMEMBERED_SECONDS
+        self._exists_until[name] = time.monotonic() + EXISTENCE_CACHE_SECONDS
 
-    def _wanted(self, name: str, immutable: bool) -> dict[str, Any]:
+    def _repository_settings(self, name: str, immutable: bool) -> dict[str, Any]:
         key = self._settings.registry_kms_key_arn
         encryption = {"encryptionType": "KMS", "kmsKey": key} if key else {"encryptionType": "AES256"}
         return {
@@ -199,44 +212,44 @@ class Ecr(Destination):
             "encryptionConfiguration": encryption,
         }
 
-    def _ask(
-        self, place: str, call: Callable[[], Any], absent: set[str], right: str = ""
+    def _request(
+        self, resource: str, call: Callable[[], Any], ignored_codes: set[str], permission: str = ""
     ) -> dict[str, Any] | None:
-        """Return the response; None for one of the errors `absent`, _DENIED without permission to read.
+        """Return the response, None for an error in `ignored_codes`, or _DENIED without read permission.
 
-        `right` is one without which a repository cannot be made: its lack is an error.
+        `permission` is required to create a repository. If it is set, a denied request is an error.
         """
         try:
             return dict(call())
         except (ClientError, BotoCoreError) as error:
             code = error_code(error) if isinstance(error, ClientError) else ""
-            if code in absent:
+            if code in ignored_codes:
                 return None
-            if code in _DENIALS and right:
+            if code in _ACCESS_DENIED_CODES and permission:
                 raise DependencyUnavailable(
-                    f"repository {place} does not exist and cannot be created: grant {right} to the "
+                    f"repository {resource} does not exist and cannot be created: grant {permission} to the "
                     "control plane's role, or create the repository"
                 ) from error
-            if code in _DENIALS:
-                _LOG.warning("registry lookup failed", extra={"kl_repository": place, "kl_error": code})
+            if code in _ACCESS_DENIED_CODES:
+                _LOG.warning("registry lookup failed", extra={"kl_repository": resource, "kl_error": code})
                 return _DENIED
-            said = str(error)[:_TEXT_CHARACTERS]
-            raise DependencyUnavailable(f"ECR request for {place} failed: {said}") from error
+            detail = str(error)[:_MAX_ERROR_CHARACTERS]
+            raise DependencyUnavailable(f"ECR request for {resource} failed: {detail}") from error
 
-    def _must(self, place: str, right: str, call: Callable[[], Any]) -> None:
-        """Make a request that needs a right; another replica may have been faster."""
-        self._ask(place, call, {"RepositoryAlreadyExistsException"}, right)
+    def _request_with_permission(self, resource: str, permission: str, call: Callable[[], Any]) -> None:
+        """Make a request that needs a permission. Another replica may already have made it."""
+        self._request(resource, call, {"RepositoryAlreadyExistsException"}, permission)
 
     @property
     def _client(self) -> Any:
         """The client, created on first use: that takes time, and most replicas never need it."""
         with self._lock:
-            if self._made is None:
+            if self._cached_client is None:
                 config = Config(
                     connect_timeout=2, read_timeout=10, retries={"mode": "standard", "max_attempts": 3}
                 )
-                self._made = self._session().client("ecr", config=config)
-            return self._made
+                self._cached_client = self._session().client("ecr", config=config)
+            return self._cached_client
 
     def _session(self) -> boto3.Session:
         """Return a session with the credentials for AWS.
@@ -248,7 +261,7 @@ class Ecr(Destination):
         session.set_config_variable("region", self._region)
         if not aws_regions.is_aws(self._settings.storage.endpoint):
             providers = session.get_component("credential_provider")
-            found = providers.get_provider(EnvProvider.METHOD).load()
-            if found and found.access_key == self._settings.access_key_id:
+            credentials = providers.get_provider(EnvProvider.METHOD).load()
+            if credentials and credentials.access_key == self._settings.access_key_id:
                 providers.remove(EnvProvider.METHOD)
         return boto3.Session(botocore_session=session)

@@ -1,7 +1,7 @@
-"""A repository of an OCI registry, by the distribution API.
+"""Client for a repository in an OCI registry, using the distribution API.
 
-The registry's "Token Authentication Specification" describes its tokens (distribution.github.io). Imports
-little, because a program beside a build's monitor uses it, too.
+Tokens follow the Token Authentication Specification (distribution.github.io). This module has few imports,
+because a container in the build pod also uses it.
 """
 
 import base64
@@ -16,32 +16,32 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.errors import DependencyUnavailable
-from automation.source.image_layers import Pushed, digest_of
+from automation.source.image_layers import PushedImage, digest_of
 
-MANIFESTS: Final = (
+MANIFEST_TYPES: Final = (
     "application/vnd.oci.image.manifest.v1+json",
     "application/vnd.docker.distribution.manifest.v2+json",
 )
-_INDEXES: Final = (
+_INDEX_TYPES: Final = (
     "application/vnd.oci.image.index.v1+json",
     "application/vnd.docker.distribution.manifest.list.v2+json",
 )
 TIMEOUT: Final = urllib3.Timeout(connect=2, read=5)
 PUSH_TIMEOUT: Final = urllib3.Timeout(connect=2, read=60)
-"""Registries answer an upload once they have stored it."""
-HUB: Final = "docker.io"
-HUB_API: Final = "registry-1.docker.io"
+"""Registries respond to an upload only after they have stored it."""
+DOCKER_HUB: Final = "docker.io"
+DOCKER_HUB_API: Final = "registry-1.docker.io"
 _PARAMETER: Final = re.compile(r'(\w+)="([^"]*)"')
-_SAID_CHARACTERS: Final = 300
-_PIECE_BYTES: Final = 1024 * 1024
+_MAX_ERROR_CHARACTERS: Final = 300
+_CHUNK_BYTES: Final = 1024 * 1024
 
 
-class AccessRefused(DependencyUnavailable):
-    """The registry wants another login, or none may do this."""
+class RegistryAccessDenied(DependencyUnavailable):
+    """The registry rejected the credentials, or does not permit the operation."""
 
 
-Login = Callable[[], Mapping[str, str]]
-"""Returns a registry's login as a header; empty: there is none. Raises DependencyUnavailable."""
+AuthProvider = Callable[[], Mapping[str, str]]
+"""Returns a registry's Authorization header, or no headers. Raises DependencyUnavailable."""
 
 
 class ImageName(NamedTuple):
@@ -62,84 +62,95 @@ class ImageName(NamedTuple):
 
 
 class Repository:
-    """One repository. Thread-safe, but for its pushes."""
+    """One repository. Thread-safe, except for pushes."""
 
     def __init__(
-        self, http: urllib3.PoolManager, host: str, name: str, login: Login, *, insecure: bool
+        self, http: urllib3.PoolManager, host: str, name: str, login: AuthProvider, *, insecure: bool
     ) -> None:
         self._http = http
-        self._url = f"{'http' if insecure else 'https'}://{HUB_API if host == HUB else host}/v2/{name}"
+        self._url = (
+            f"{'http' if insecure else 'https'}://{DOCKER_HUB_API if host == DOCKER_HUB else host}/v2/{name}"
+        )
         self._login = login
         self._authorization: Mapping[str, str] = {}
 
     def manifest(self, reference: str) -> dict[str, Any] | None:
         """Return a manifest by tag or digest; None if there is none. Raises DependencyUnavailable."""
-        found = self._manifest(reference, MANIFESTS)
-        return found and found[1]
+        result = self._fetch_manifest(reference, MANIFEST_TYPES)
+        return result and result[1]
 
-    def find(self, reference: str) -> Pushed | None:
+    def find(self, reference: str) -> PushedImage | None:
         """Return the digest and the size of an image; an index of several images has no size of its own.
 
         Without an image there is no digest. Raises DependencyUnavailable.
         """
-        found = self._manifest(reference, (*MANIFESTS, *_INDEXES))
-        if found is None:
-            return Pushed(digest="", image_bytes=None)
-        digest, manifest = found
-        parts = (manifest["config"], *manifest["layers"]) if "layers" in manifest else ()
-        return Pushed(digest=digest, image_bytes=sum(int(part["size"]) for part in parts) or None)
+        result = self._fetch_manifest(reference, (*MANIFEST_TYPES, *_INDEX_TYPES))
+        if result is None:
+            return PushedImage(digest="", image_bytes=None)
+        digest, manifest = result
+        descriptors = (manifest["config"], *manifest["layers"]) if "layers" in manifest else ()
+        return PushedImage(
+            digest=digest, image_bytes=sum(int(descriptor["size"]) for descriptor in descriptors) or None
+        )
 
     def config(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
         """Return the configuration of an image. Raises DependencyUnavailable."""
-        return _document(self._ask("GET", f"blobs/{manifest['config']['digest']}"), (200,))
+        return _parse_json(self._request("GET", f"blobs/{manifest['config']['digest']}"), (200,))
 
     def has_blob(self, digest: str) -> bool:
-        """Return whether a blob is there. Raises DependencyUnavailable."""
-        return self._ask("HEAD", f"blobs/{digest}").status == 200
+        """Return whether a blob exists. Raises DependencyUnavailable."""
+        return self._request("HEAD", f"blobs/{digest}").status == 200
 
-    def pieces(self, digest: str) -> Iterator[bytes]:
-        """Yield a blob as it comes. Raises DependencyUnavailable."""
-        answer = _checked(self._ask("GET", f"blobs/{digest}", stream=True), (200,))
+    def stream_blob(self, digest: str) -> Iterator[bytes]:
+        """Yield a blob in chunks. Raises DependencyUnavailable."""
+        response = _check_status(self._request("GET", f"blobs/{digest}", stream=True), (200,))
         try:
-            yield from answer.stream(_PIECE_BYTES)
+            yield from response.stream(_CHUNK_BYTES)
         except HTTPError as error:
             raise DependencyUnavailable(f"cannot read blob {digest}: {error}") from error
         finally:
-            answer.release_conn()
+            response.release_conn()
 
     def push_blob(self, digest: str, size: int, body: bytes | IO[bytes]) -> None:
-        """Store a blob, by the requests that Kaniko sends. Raises DependencyUnavailable."""
-        begun = _checked(self._ask("POST", "blobs/uploads/", headers={"Content-Length": "0"}), (202,))
-        sent = {"Content-Type": "application/octet-stream", "Content-Length": str(size)}
-        # The specification has 202; ECR answers 201.
-        taken = _checked(self._ask("PATCH", self._place(begun), body=body, headers=sent), (201, 202, 204))
-        place = self._place(taken)
-        end = f"{place}{'&' if urlsplit(place).query else '?'}digest={digest}"
-        _checked(self._ask("PUT", end, headers={"Content-Length": "0"}), (201,))
+        """Upload a blob with the same requests as Kaniko. Raises DependencyUnavailable."""
+        started = _check_status(
+            self._request("POST", "blobs/uploads/", headers={"Content-Length": "0"}), (202,)
+        )
+        upload_headers = {"Content-Type": "application/octet-stream", "Content-Length": str(size)}
+        # The specification says 202, but ECR returns 201.
+        uploaded = _check_status(
+            self._request("PATCH", self._location(started), body=body, headers=upload_headers),
+            (201, 202, 204),
+        )
+        location = self._location(uploaded)
+        commit_url = f"{location}{'&' if urlsplit(location).query else '?'}digest={digest}"
+        _check_status(self._request("PUT", commit_url, headers={"Content-Length": "0"}), (201,))
 
     def push_config(self, config: Mapping[str, Any]) -> dict[str, Any]:
-        """Store an image's configuration; return how manifests name it. Raises DependencyUnavailable."""
-        written = json.dumps(config, separators=(",", ":")).encode()
-        digest = digest_of(written)
-        self.push_blob(digest, len(written), written)
-        return {"digest": digest, "size": len(written)}
+        """Upload an image configuration and return its descriptor. Raises DependencyUnavailable."""
+        encoded = json.dumps(config, separators=(",", ":")).encode()
+        digest = digest_of(encoded)
+        self.push_blob(digest, len(encoded), encoded)
+        return {"digest": digest, "size": len(encoded)}
 
     def push_manifest(self, tag: str, manifest: Mapping[str, Any]) -> str:
         """Store a manifest under a tag; return its digest. Raises DependencyUnavailable."""
         body = json.dumps(manifest, separators=(",", ":")).encode()
-        kind = {"Content-Type": manifest.get("mediaType", MANIFESTS[0])}
-        _checked(self._ask("PUT", f"manifests/{tag}", body=body, headers=kind), (200, 201, 202))
+        content_type = {"Content-Type": manifest.get("mediaType", MANIFEST_TYPES[0])}
+        _check_status(
+            self._request("PUT", f"manifests/{tag}", body=body, headers=content_type), (200, 201, 202)
+        )
         return digest_of(body)
 
-    def _manifest(self, reference: str, accepted: Sequence[str]) -> tuple[str, dict[str, Any]] | None:
+    def _fetch_manifest(self, reference: str, accepted: Sequence[str]) -> tuple[str, dict[str, Any]] | None:
         """Return a manifest with its digest, which is that of its bytes."""
-        answer = self._ask("GET", f"manifests/{reference}", headers={"Accept": ", ".join(accepted)})
-        return None if answer.status == 404 else (digest_of(answer.data), _document(answer, (200,)))
+        response = self._request("GET", f"manifests/{reference}", headers={"Accept": ", ".join(accepted)})
+        return None if response.status == 404 else (digest_of(response.data), _parse_json(response, (200,)))
 
-    def _place(self, answer: urllib3.BaseHTTPResponse) -> str:
-        return urljoin(f"{self._url}/", answer.headers.get("Location", ""))
+    def _location(self, response: urllib3.BaseHTTPResponse) -> str:
+        return urljoin(f"{self._url}/", response.headers.get("Location", ""))
 
-    def _ask(
+    def _request(
         self,
         method: str,
         path: str,
@@ -148,25 +159,27 @@ class Repository:
         headers: Mapping[str, str] = {},
         stream: bool = False,
     ) -> urllib3.BaseHTTPResponse:
-        """Send a request, and once more with the login that the registry then asks for."""
+        """Send a request. After a 401, authenticate and retry once."""
         url = urljoin(f"{self._url}/", path)
-        answer = self._send(method, url, body, {**headers, **self._authorization}, stream=stream)
-        if answer.status != 401:
-            return answer
-        self._authorization = self._authorized(answer.headers.get("WWW-Authenticate", ""))
+        response = self._send(method, url, body, {**headers, **self._authorization}, stream=stream)
+        if response.status != 401:
+            return response
+        self._authorization = self._authenticate(response.headers.get("WWW-Authenticate", ""))
         return self._send(method, url, body, {**headers, **self._authorization}, stream=stream)
 
-    def _authorized(self, challenge: str) -> Mapping[str, str]:
-        """Return the header that a registry asks for: the login itself, or a token for it."""
-        login = self._login()
+    def _authenticate(self, challenge: str) -> Mapping[str, str]:
+        """Return the Authorization header for a challenge: basic credentials or a bearer token."""
+        basic_auth = self._login()
         scheme, _, rest = challenge.partition(" ")
-        asked = dict(_PARAMETER.findall(rest))
-        if scheme.lower() != "bearer" or "realm" not in asked:
-            return login
-        realm = asked.pop("realm")
-        query = {name: asked[name] for name in ("service", "scope") if name in asked}
-        given = _document(self._send("GET", realm, None, login, query), (200,))
-        return {"Authorization": f"Bearer {given.get('token') or given.get('access_token')}"}
+        parameters = dict(_PARAMETER.findall(rest))
+        if scheme.lower() != "bearer" or "realm" not in parameters:
+            return basic_auth
+        realm = parameters.pop("realm")
+        query = {name: parameters[name] for name in ("service", "scope") if name in parameters}
+        token_response = _parse_json(self._send("GET", realm, None, basic_auth, query), (200,))
+        return {
+            "Authorization": f"Bearer {token_response.get('token') or token_response.get('access_token')}"
+        }
 
     def _send(
         self,
@@ -191,37 +204,37 @@ class Repository:
             raise DependencyUnavailable(f"the registry did not respond: {error}") from error
 
 
-def _checked(answer: urllib3.BaseHTTPResponse, wanted: Iterable[int]) -> urllib3.BaseHTTPResponse:
-    if answer.status not in wanted:
-        said = answer.data[:_SAID_CHARACTERS].decode(errors="replace").strip()
-        place = urlsplit(answer.url or "").path
-        raise (AccessRefused if answer.status in (401, 403) else DependencyUnavailable)(
-            f"the registry returned {answer.status} for {place}{said and f': {said}'}"
+def _check_status(response: urllib3.BaseHTTPResponse, expected: Iterable[int]) -> urllib3.BaseHTTPResponse:
+    if response.status not in expected:
+        detail = response.data[:_MAX_ERROR_CHARACTERS].decode(errors="replace").strip()
+        path = urlsplit(response.url or "").path
+        raise (RegistryAccessDenied if response.status in (401, 403) else DependencyUnavailable)(
+            f"the registry returned {response.status} for {path}{detail and f': {detail}'}"
         )
-    return answer
+    return response
 
 
-def _document(answer: urllib3.BaseHTTPResponse, wanted: Iterable[int]) -> dict[str, Any]:
+def _parse_json(response: urllib3.BaseHTTPResponse, expected: Iterable[int]) -> dict[str, Any]:
     try:
-        return dict(_checked(answer, wanted).json())
+        return dict(_check_status(response, expected).json())
     except (ValueError, TypeError) as error:
         raise DependencyUnavailable(
-            f"the registry's response for {urlsplit(answer.url or '').path} is not a JSON object"
+            f"the registry's response for {urlsplit(response.url or '').path} is not a JSON object"
         ) from error
 
 
-# Logins for registries: by Docker's config.json, or for ECR by a role of AWS.
+# Registry credentials, from Docker's config.json or, for ECR, from an IAM role.
 
 _RETRY: Final = urllib3.Retry(total=2, status=0, backoff_factor=0.5)
-"""For connections that break off; redirects count, too. After another answer a build is as quick."""
-_HUB_HOSTS: Final = frozenset({"index.docker.io", HUB_API})
+"""Retries broken connections and counts redirects. After an error status, a full build is as fast."""
+_HUB_HOSTS: Final = frozenset({"index.docker.io", DOCKER_HUB_API})
 """Hosts of Docker Hub, in config.json and of its API."""
 
 
-def login_in(file: Path | None, *names: str) -> Mapping[str, str]:
-    """Return the login for a registry in Docker's config.json as a header; empty if there is none.
+def read_docker_auth(file: Path | None, *names: str) -> Mapping[str, str]:
+    """Return a registry's Authorization header from Docker's config.json, or no headers.
 
-    `names` are the hosts by which it is known. Raises DependencyUnavailable.
+    `names` are the registry's host names. Raises DependencyUnavailable.
     """
     if file is None:
         return {}
@@ -229,8 +242,8 @@ def login_in(file: Path | None, *names: str) -> Mapping[str, str]:
         entries = json.loads(file.read_bytes()).get("auths") or {}
     except (OSError, ValueError, AttributeError) as error:
         raise DependencyUnavailable(f"cannot read the registry credentials: {error}") from error
-    for place, entry in entries.items():
-        if _host(place) in names:
+    for key, entry in entries.items():
+        if _host(key) in names:
             user = f"{entry.get('username', '')}:{entry.get('password', '')}"
             encoded = entry.get("auth") or base64.b64encode(user.encode()).decode()
             return {"Authorization": f"Basic {encoded}"}
@@ -238,39 +251,41 @@ def login_in(file: Path | None, *names: str) -> Mapping[str, str]:
 
 
 def repository_of(image: str, environ: Mapping[str, str]) -> Repository:
-    """Return the repository of an image, for a build's pod, whose environment says how to log in."""
+    """Return an image's repository, with the credentials from the build pod's environment."""
     host, name, *_ = ImageName.parse(image)
     http = urllib3.PoolManager(timeout=TIMEOUT, retries=_RETRY)
-    return Repository(http, host, name, _login(host, environ), insecure="INSECURE_REGISTRY" in environ)
+    return Repository(
+        http, host, name, _auth_provider(host, environ), insecure="INSECURE_REGISTRY" in environ
+    )
 
 
-def _login(host: str, environ: Mapping[str, str]) -> Login:
-    """Return the way to the registry's login: Docker's config.json, or for ECR the pod's role."""
+def _auth_provider(host: str, environ: Mapping[str, str]) -> AuthProvider:
+    """Return the source of credentials: Docker's config.json or, for ECR, the pod's role."""
     if folder := environ.get("DOCKER_CONFIG"):
-        return lambda: login_in(Path(folder, "config.json"), host)
+        return lambda: read_docker_auth(Path(folder, "config.json"), host)
     region = environ.get("ECR_REGION")
-    return (lambda: _ecr_login(region)) if region else dict
+    return (lambda: _fetch_ecr_auth_with_pod_role(region)) if region else dict
 
 
-def _ecr_login(region: str) -> Mapping[str, str]:
-    """Return a login for ECR with the pod's role. Raises DependencyUnavailable."""
+def _fetch_ecr_auth_with_pod_role(region: str) -> Mapping[str, str]:
+    """Return an ECR Authorization header for the pod's role. Raises DependencyUnavailable."""
     import botocore.session
 
-    return login_of(botocore.session.get_session().create_client("ecr", region_name=region))
+    return fetch_ecr_auth(botocore.session.get_session().create_client("ecr", region_name=region))
 
 
-def login_of(ecr: Any) -> Mapping[str, str]:
-    """Return the login that a client of ECR gets, for 12 hours. Raises DependencyUnavailable."""
+def fetch_ecr_auth(ecr: Any) -> Mapping[str, str]:
+    """Return an ECR Authorization header, valid for 12 hours. Raises DependencyUnavailable."""
     from botocore.exceptions import BotoCoreError, ClientError
 
     try:
-        (given,) = ecr.get_authorization_token()["authorizationData"]
+        (authorization,) = ecr.get_authorization_token()["authorizationData"]
     except (BotoCoreError, ClientError) as error:
         raise DependencyUnavailable(f"cannot get an ECR authorization token: {error}") from error
-    return {"Authorization": f"Basic {given['authorizationToken']}"}
+    return {"Authorization": f"Basic {authorization['authorizationToken']}"}
 
 
-def _host(place: str) -> str:
+def _host(key: str) -> str:
     """Return the registry's host in a key of config.json, which may be a URL."""
-    host = place.removeprefix("https://").removeprefix("http://").partition("/")[0]
-    return HUB if host in _HUB_HOSTS else host
+    host = key.removeprefix("https://").removeprefix("http://").partition("/")[0]
+    return DOCKER_HUB if host in _HUB_HOSTS else host

@@ -1,1 +1,1 @@
-"""What is looked after without an event: drift, images that run, functions' logs, and the environment."""
+"""Background tasks: drift detection, image scans, log collection and environment checks."""

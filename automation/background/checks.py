@@ -1,4 +1,4 @@
-"""Looks after what the environment stands on: storage, network policies that hold, and RabbitMQ's objects."""
+"""Checks the environment: storage readiness, network policy enforcement and RabbitMQ objects."""
 
 import asyncio
 import datetime
@@ -10,89 +10,92 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from automation.errors import PlatformError
-from automation.periodic_tasks import ScanCursor
+from automation.periodic_tasks import TaskCursor
 from automation.ports import Topology
 from state_storage.system import REAL, System
 
-# Tells of each dependency whether it answers.
+# Checks whether each dependency responds.
 
-READY_SECONDS: Final = 2.5
+READINESS_TIMEOUT_SECONDS: Final = 2.5
 """Below the readiness probe's timeout of 3 seconds, so that the response still names the reason."""
-_HANGING: Final = 3
-"""Checks of one dependency at a time: a single connection that hangs makes no replica unready."""
+_MAX_CONCURRENT_CHECKS: Final = 3
+"""Concurrent checks per dependency, so that one hung connection does not make a replica unready."""
 
 
-class Dependencies:
-    """Each check has threads and a time limit of its own: one that hangs is not blamed on the others."""
+class ReadinessChecks:
+    """Runs each check with its own threads and timeout, so a hung check does not fail the others."""
 
     def __init__(self, checks: Mapping[str, Callable[[], object]], system: System = REAL) -> None:
         self._checks = checks
-        self._threads = {name: system.executor(_HANGING, name) for name in checks}
+        self._threads = {name: system.executor(_MAX_CONCURRENT_CHECKS, name) for name in checks}
 
     async def states(self) -> dict[str, str]:
-        """Return `ok` or the problem for each dependency, in time."""
-        return dict(zip(self._checks, await asyncio.gather(*map(self._state, self._checks)), strict=True))
+        """Return `ok` or the problem for each dependency, within the timeout."""
+        return dict(zip(self._checks, await asyncio.gather(*map(self._check, self._checks)), strict=True))
 
     def close(self) -> None:
         """Release the threads."""
         for threads in self._threads.values():
             threads.shutdown(wait=False, cancel_futures=True)
 
-    async def _state(self, name: str) -> str:
+    async def _check(self, name: str) -> str:
         try:
-            async with asyncio.timeout(READY_SECONDS):
+            async with asyncio.timeout(READINESS_TIMEOUT_SECONDS):
                 await asyncio.wrap_future(self._threads[name].submit(self._checks[name]))
         except TimeoutError:
-            return f"no response within {READY_SECONDS:g} seconds"
+            return f"no response within {READINESS_TIMEOUT_SECONDS:g} seconds"
         except PlatformError as error:
             return error.message
         return "ok"
 
 
-# Sees whether the cluster enforces NetworkPolicies, by a connection that they close to the service.
+# Checks whether the cluster enforces NetworkPolicies, by opening a connection that they should block.
 #
-# The doctor reads the answer from the ConfigMap of this task. Names of network plugins would not tell.
+# `kn-lambda doctor` reads the result from this task's ConfigMap. The network plugin's name does not show
+# whether policies are enforced.
 
 POLICIES: Final = "network-policies"
 POLICY_SECONDS: Final = 3600.0
 ENFORCED: Final = "enforced"
 IGNORED: Final = "ignored"
 
-_HELD_AFTER_SECONDS: Final = 10.0
-"""Network plugins do not hold a pod's connections at once."""
-_PATIENCE_SECONDS: Final = 5.0
+_ENFORCEMENT_DELAY_SECONDS: Final = 10.0
+"""Network plugins take time to apply policies to a new pod."""
+_CONNECT_TIMEOUT_SECONDS: Final = 5.0
 
 
-class PolicyCheck:
-    """Tries a closed address, and stores what it sees for all replicas."""
+class NetworkPolicyCheck:
+    """Connects to a blocked address, and stores the result for all replicas."""
 
     def __init__(
-        self, url: str, cursor: ScanCursor, now: Callable[[], datetime.datetime], system: System = REAL
+        self, url: str, cursor: TaskCursor, now: Callable[[], datetime.datetime], system: System = REAL
     ) -> None:
         self._system = system
         self._address = urlsplit(url)
         self._cursor = cursor
         self._now = now
-        self._since = system.monotonic()
+        self._started = system.monotonic()
         self._is_known = False
 
-    def pace(self) -> float | None:
-        """Return the seconds until the next try while nothing is known; None: the usual interval."""
-        return None if self._is_known else _HELD_AFTER_SECONDS
+    def next_interval(self) -> float | None:
+        """Return a shorter interval until there is a result, then None for the default."""
+        return None if self._is_known else _ENFORCEMENT_DELAY_SECONDS
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Try once; return 1 if that tells anything. Raises DependencyUnavailable."""
-        if self._system.monotonic() - self._since < _HELD_AFTER_SECONDS or not (seen := self._seen()):
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Probe once. Return 1 if the probe was conclusive. Raises DependencyUnavailable."""
+        if self._system.monotonic() - self._started < _ENFORCEMENT_DELAY_SECONDS or not (
+            result := self._probe()
+        ):
             return 0
-        self._cursor.move(replace(self._cursor.place(), last=seen, at=self._now()))
+        self._cursor.advance(replace(self._cursor.position(), last=result, at=self._now()))
         self._is_known = True
         return 1
 
-    def _seen(self) -> str:
-        """Return whether policies are enforced; empty if nobody listens there, who would answer without."""
+    def _probe(self) -> str:
+        """Return ENFORCED or IGNORED, or an empty string if nothing listens at the address."""
         address = self._address.hostname or "", self._address.port or 443
         try:
-            socket.create_connection(address, _PATIENCE_SECONDS).close()
+            socket.create_connection(address, _CONNECT_TIMEOUT_SECONDS).close()
         except TimeoutError:
             return ENFORCED
         except OSError:
@@ -100,10 +103,10 @@ class PolicyCheck:
         return IGNORED
 
 
-# Has RabbitMQ's operator declare at once what it could not declare before, such as in a RabbitMQ made anew.
+# Makes the RabbitMQ operator retry failed declarations at once, for example after RabbitMQ was recreated.
 #
-# The operator tries again after pauses that grow to a quarter of an hour. A binding needs its exchange and
-# its queue, so some are missing for long, and events that they should bring to functions are lost.
+# The operator's own backoff grows to 15 minutes. A binding needs its exchange and queue, so bindings can be
+# missing for a long time, and the events that they should route are lost.
 
 TOPOLOGY: Final = "topology"
 TOPOLOGY_SECONDS: Final = 15.0
@@ -112,23 +115,23 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class TopologyRetries:
-    """Looks at the environment's own objects, which are few, and at others only after these have failed."""
+    """Checks the environment's few objects, and all other objects only after one of those failed."""
 
     def __init__(self, topology: Topology) -> None:
         self._topology = topology
-        self._is_whole = False
-        """Whether nothing was missing when all were looked at."""
+        self._all_declared = False
+        """Whether the last full check found nothing missing."""
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Try again what is missing; return how many objects that are. Raises DependencyUnavailable."""
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Retry the missing objects and return their number. Raises DependencyUnavailable."""
         missing = self._topology.undeclared(ours=True)
-        self._is_whole = self._is_whole and not missing
-        if not missing and not self._is_whole:  # RabbitMQ answers: the others' turn
+        self._all_declared = self._all_declared and not missing
+        if not missing and not self._all_declared:  # RabbitMQ is available, so check the other objects
             missing = self._topology.undeclared(ours=False)
-            self._is_whole = not missing
+            self._all_declared = not missing
         if missing:
             _LOG.warning("redeclaring missing RabbitMQ objects", extra={"kl_count": len(missing)})
-        for one in missing:
-            if not ended():
-                self._topology.declare(one)
+        for path in missing:
+            if not should_stop():
+                self._topology.retry_declaration(path)
         return len(missing)

@@ -1,4 +1,4 @@
-"""Finds functions whose objects are not as they were applied, and brings back what is gone."""
+"""Detects drift in functions' objects, and restores missing objects and images."""
 
 import datetime
 import enum
@@ -9,27 +9,27 @@ from dataclasses import asdict, dataclass, replace
 from itertools import islice, takewhile
 from typing import Any, Final
 
-from automation.builds.kept_code import KeptCode
+from automation.builds.kept_code import RevisionCodeStore
 from automation.calls.calls import require_known
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.description import describe
-from automation.functions.drift import GONE, Drifted, drifted
+from automation.functions.drift import GONE, DriftedResource, drifted_resources
 from automation.functions.plans import Step
 from automation.functions.state import (
     Build,
     BuildStatus,
     Deployment,
     DriftHeal,
-    DriftSeen,
+    DriftObserved,
     FunctionState,
     RolloutObserved,
 )
 from automation.functions.status import Observed, Reason, is_trigger_missing, status_of
-from automation.parts import Parts
-from automation.periodic_tasks import Isolated, Place, ScanCursor
-from automation.rollout_watcher import FunctionTriggers, Look
-from automation.threads import Counts
+from automation.parts import Dependencies
+from automation.periodic_tasks import Isolated, Position, TaskCursor
+from automation.rollout_watcher import FunctionTriggers, GetObservation
+from automation.threads import ThreadSafeCounter
 from components.settings.drift import ALL_KINDS
 
 # Checks functions' objects for drift, at one rate for the whole environment, and heals them by policy.
@@ -38,14 +38,14 @@ from components.settings.drift import ALL_KINDS
 # if the stack still has the checked version: so an update in progress never counts as drift.
 
 DRIFT_SECONDS: Final = 20.0
-"""Interval of the drift checks. After a pause at most one minute of missed checks is made up for."""
+"""Interval of drift checks. After a pause, at most one minute of missed checks is caught up."""
 
 MINUTE: Final = datetime.timedelta(minutes=1)
 OUTCOMES: Final = ("clean", "drifted", "healed", "failed")
 _LOG: Final = logging.getLogger(__name__)
 
 
-Apply = Callable[[FunctionId, DriftSeen | DriftHeal, str], bool]
+Apply = Callable[[FunctionId, DriftObserved | DriftHeal, str], bool]
 """Applies the drift seen at a stack's version; returns whether the state has changed.
 
 Raises PlatformError.
@@ -58,65 +58,69 @@ class DriftChecker:
     A function is healed if the settings name the kinds of all its drifted objects.
     """
 
-    def __init__(self, parts: Parts, cursor: ScanCursor, apply: Apply) -> None:
-        self._parts = parts
+    def __init__(self, deps: Dependencies, cursor: TaskCursor, apply: Apply) -> None:
+        self._deps = deps
         self._cursor = cursor
         self._apply = apply
-        self.counts = Counts(OUTCOMES, parts.system)
+        self.counts = ThreadSafeCounter(OUTCOMES, deps.system)
         """Number of checks of this process by outcome."""
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Check the stacks that are due; return how many have drifted.
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Check the stacks that are due, and return how many have drifted.
 
-        One that cannot be checked waits for the next pass, and so do the others once `ended` is true. Raises
-        DependencyUnavailable if the position cannot be read.
+        A stack that cannot be checked waits for the next pass. So do the remaining stacks once `should_stop`
+        returns true. Raises DependencyUnavailable if the position cannot be read.
         """
-        if not (per_minute := self._parts.settings.drift.checks_per_minute):
+        if not (per_minute := self._deps.settings.drift.checks_per_minute):
             return 0
-        after, due = taken(self._cursor.place(), self._names, per_minute, self._parts.clock())
-        if not due or not self._cursor.move(after):
+        next_position, due = select_due_stacks(
+            self._cursor.position(), self._stack_names, per_minute, self._deps.clock()
+        )
+        if not due or not self._cursor.advance(next_position):
             return 0
-        return sum(self._looked_at(stack) for stack in due if not ended())
+        return sum(self._try_check_stack(stack) for stack in due if not should_stop())
 
-    def _names(self, after: str) -> Iterator[str]:
-        return (stack.name for stack in self._parts.stacks.listed(after=after))
+    def _stack_names(self, after: str) -> Iterator[str]:
+        return (stack.name for stack in self._deps.stacks.list_stacks(after=after))
 
     def check(self, function: FunctionId) -> None:
         """Check one function now, and heal it by policy. Raises PlatformError."""
-        self._look(function.stack)
+        self._check_stack(function.stack)
 
-    def _looked_at(self, stack: str) -> bool:
+    def _try_check_stack(self, stack: str) -> bool:
         with Isolated("failed to detect or repair drift", kl_stack=stack):
-            return self._look(stack)
+            return self._check_stack(stack)
         self.counts.add("failed")
         return False
 
-    def _look(self, stack: str) -> bool:
+    def _check_stack(self, stack: str) -> bool:
         """Check one stack; return whether it has drifted."""
-        snapshot = self._parts.stacks.outputs(stack)
+        snapshot = self._deps.stacks.outputs(stack)
         state = snapshot.state()
         if state is None or state.deployment is None:
             return False
-        found = drifted(self._parts.stacks.drift(stack))
-        if not found and state.drift and self._may_heal(state.drift.resources):
-            # An earlier healing was interrupted: complete it.
+        resources = drifted_resources(self._deps.stacks.drift(stack))
+        if not resources and state.drift and self._may_heal(state.drift.resources):
+            # An earlier repair was interrupted. Complete it.
             self._heal(state.function)
             return True
         # Without drift before and now there is nothing to record.
-        changed = found or state.drift
-        news = changed and self._apply(state.function, DriftSeen(resources=found), snapshot.version)
-        self.counts.add("drifted" if found else "clean")
-        if found and news:
-            names = ", ".join(f"{one.kind} {one.name} {one.change}" for one in found)
+        has_drift_to_record = resources or state.drift
+        state_changed = has_drift_to_record and self._apply(
+            state.function, DriftObserved(resources=resources), snapshot.version
+        )
+        self.counts.add("drifted" if resources else "clean")
+        if resources and state_changed:
+            names = ", ".join(f"{resource.kind} {resource.name} {resource.change}" for resource in resources)
             extra = {"kl_function": str(state.function), "kl_drift": names}
             _LOG.warning("function has drifted", extra=extra)
-        if found and self._may_heal(found):
+        if resources and self._may_heal(resources):
             self._heal(state.function)
-        return bool(found)
+        return bool(resources)
 
-    def _may_heal(self, found: tuple[Drifted, ...]) -> bool:
-        heals = self._parts.settings.drift.heal
-        return ALL_KINDS in heals or all(one.kind in heals for one in found)
+    def _may_heal(self, resources: tuple[DriftedResource, ...]) -> bool:
+        healed_kinds = self._deps.settings.drift.heal
+        return ALL_KINDS in healed_kinds or all(resource.kind in healed_kinds for resource in resources)
 
     def _heal(self, function: FunctionId) -> None:
         if self._apply(function, DriftHeal(), ""):
@@ -124,9 +128,9 @@ class DriftChecker:
             _LOG.info("repaired function drift", extra={"kl_function": str(function)})
 
 
-def taken(
-    place: Place, stacks: Callable[[str], Iterable[str]], per_minute: int, now: datetime.datetime
-) -> tuple[Place, tuple[str, ...]]:
+def select_due_stacks(
+    position: Position, stacks: Callable[[str], Iterable[str]], per_minute: int, now: datetime.datetime
+) -> tuple[Position, tuple[str, ...]]:
     """Return the next position, and the stacks to check.
 
     `stacks` returns the sorted names after a given one, and is read only as far as needed.
@@ -134,28 +138,28 @@ def taken(
     After a pause, the stacks of one minute are selected at most, and none twice. Stacks that a replica
     selected and did not check follow in the next pass.
     """
-    pace = MINUTE / per_minute
-    since = max(place.at, now - MINUTE) if place.at else now - MINUTE
-    count = max(0, int((now - since) / pace))
+    interval = MINUTE / per_minute
+    since = max(position.at, now - MINUTE) if position.at else now - MINUTE
+    count = max(0, int((now - since) / interval))
     if not count:
-        return place, ()
-    due = list(islice(stacks(place.last), count))
-    if len(due) < count and place.last:
-        due += takewhile(lambda name: name <= place.last, islice(stacks(""), count - len(due)))
+        return position, ()
+    due = list(islice(stacks(position.last), count))
+    if len(due) < count and position.last:
+        due += takewhile(lambda name: name <= position.last, islice(stacks(""), count - len(due)))
     if not due:
-        return place, ()
-    return replace(place, last=due[-1], at=since + len(due) * pace), tuple(due)
+        return position, ()
+    return replace(position, last=due[-1], at=since + len(due) * interval), tuple(due)
 
 
-# Decides what brings a function back after its cluster, its namespace or its image was lost.
+# Decides how to restore a function after its cluster, namespace or image was lost.
 
-_UNPULLED: Final = re.compile(
+_IMAGE_NOT_FOUND: Final = re.compile(
     r"(cannot be pulled|Unable to fetch image).*(not found|manifest.unknown|does not exist|no image)",
     re.DOTALL | re.IGNORECASE,
 )
-"""What a revision without its image is reported with: by its pods, and by Knative.
+"""Matches the errors that pods and Knative report for a missing image.
 
-A registry that is away is reported otherwise.
+An unavailable registry causes different errors.
 """
 
 
@@ -163,25 +167,25 @@ class Action(enum.StrEnum):
     """What a restoration does with a function."""
 
     NONE = "none"
-    """Nothing: it is there, or there is nothing to bring back."""
+    """The function is intact, or there is nothing to restore."""
     WAIT = "wait"
-    """Nothing more: it is being built, it starts, or its events will reach it soon."""
+    """The function is building or starting, or will soon receive events."""
     HEAL = "heal"
-    """Its objects are put back. Its image is there."""
+    """Recreate its objects. Its image exists."""
     BUILD = "build"
-    """Its image is gone, or its build: the kept code is built again."""
+    """Rebuild from the stored code, because its image or build is missing."""
     IMPOSSIBLE = "impossible"
-    """It cannot come back by itself."""
+    """It cannot be restored automatically."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Remains:
-    """What is left of a function beside its record."""
+class SurvivingResources:
+    """What still exists of a function, other than its record."""
 
-    drifted: tuple[Drifted, ...] = ()
+    drifted: tuple[DriftedResource, ...] = ()
     """Objects that differ from their applied state."""
     has_image: bool | None = None
-    """Whether the registry has the image; None: it cannot be asked."""
+    """Whether the registry has the image. None if the registry cannot be queried."""
     is_foreign: bool = False
     """Whether the image is in a registry that builds here do not push to, such as that of a lost region."""
     code: frozenset[str] = frozenset()
@@ -193,17 +197,17 @@ class Remains:
     undelivered: str = ""
     """Why events do not reach it."""
     is_cut_off: bool = False
-    """Whether they have not for so long that waiting does not help."""
+    """Whether delivery has failed for so long that waiting will not help."""
 
     @property
     def gone(self) -> tuple[str, ...]:
-        """Objects that do not exist, by kind and name. Changed ones are the policy's of drift."""
+        """The missing objects, by kind and name. The drift policy handles modified objects."""
         return tuple(f"{one.kind} {one.name}" for one in self.drifted if one.change == GONE)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Restoration:
-    """What brings a function back, and why."""
+    """The action that restores a function, and the reason for it."""
 
     action: Action
     why: str = ""
@@ -212,11 +216,11 @@ class Restoration:
     build_seconds: float | None = None
     """Duration of the last such build; None: not known, or none is needed."""
     has_image: bool | None = None
-    """Whether the registry has the image; None: it cannot be asked, so the start of the function shows it."""
+    """Whether the registry has the image. None if unknown until the function starts."""
     objects: tuple[str, ...] = ()
-    """Objects that are put back, by kind and name."""
+    """Objects to recreate, by kind and name."""
     secrets: tuple[tuple[str, str], ...] = ()
-    """Secrets that it needs and that the platform did not make, each with a key."""
+    """The name and key of each required Secret that the platform did not create."""
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields for users."""
@@ -224,76 +228,82 @@ class Restoration:
         return {**asdict(self), "revision": self.revision or None, "secrets": secrets}
 
 
-def needs_code(state: FunctionState, left: Remains) -> bool:
-    """Return whether the plan for a function that was rolled out depends on the code that is kept."""
-    if left.has_image:
+def needs_code(state: FunctionState, surviving: SurvivingResources) -> bool:
+    """Return whether restoring a deployed function depends on its stored code."""
+    if surviving.has_image:
         return False
-    is_cut_off = state.build is not None and state.build.is_live
-    return is_cut_off or _is_imageless(state, left) or bool(left.gone and left.is_foreign)
+    is_building = state.build is not None and state.build.is_live
+    return is_building or _is_image_missing(state, surviving) or bool(surviving.gone and surviving.is_foreign)
 
 
-def restoration_of(state: FunctionState, left: Remains) -> Restoration:
-    """Return what brings a function back."""
+def plan_restoration(state: FunctionState, surviving: SurvivingResources) -> Restoration:
+    """Return the action that restores a function."""
     build, deployment = state.build, state.deployment
     if build and build.is_live:
-        if left.has_job:
+        if surviving.has_job:
             return Restoration(action=Action.WAIT, why="a build is in progress")
-        if build.content_hash in left.code or not build.is_inline:
+        if build.content_hash in surviving.code or not build.is_inline:
             return _with_objects(
-                Restoration(action=Action.BUILD, why="its build was interrupted"), state, left
+                Restoration(action=Action.BUILD, why="its build was interrupted"), state, surviving
             )
     if deployment is None:
         return Restoration(action=Action.NONE, why="it has no deployed revision")
-    return _with_objects(_revision(state, deployment, left), state, left)
+    return _with_objects(_plan_revision(state, deployment, surviving), state, surviving)
 
 
-def _revision(state: FunctionState, deployment: Deployment, left: Remains) -> Restoration:
-    rollout = state.rollout
-    if _is_imageless(state, left):
-        return _image(state, deployment, left)
-    if left.gone and left.is_foreign and deployment.content_hash in left.code:
-        return _image(state, deployment, left, "its image is in another environment's registry")
-    if left.gone:
-        return Restoration(action=Action.HEAL, why="its Kubernetes objects are missing")
-    found = describe(state)
-    if rollout and left.seen:
-        found["rollout"]["waits"] = left.seen.message
-    status = status_of(found, Observed(undelivered=left.undelivered))
-    stands = status.first(Reason.REVISION_FAILED, Reason.STARTING) or status.first(Reason.UNDELIVERED)
-    if stands is None:
-        return Restoration(action=Action.NONE)
-    is_final = stands.reason is Reason.REVISION_FAILED or (
-        stands.reason is Reason.UNDELIVERED and left.is_cut_off
-    )
-    return Restoration(action=Action.IMPOSSIBLE if is_final else Action.WAIT, why=stands.line)
-
-
-def _is_imageless(state: FunctionState, left: Remains) -> bool:
-    return left.has_image is False or (
-        left.has_image is None and _UNPULLED.search(_told(state, left)) is not None
-    )
-
-
-def _told(state: FunctionState, left: Remains) -> str:
-    """Return why the revision does not run yet."""
-    return (left.seen.message if left.seen else "") or (state.rollout.failure if state.rollout else "")
-
-
-def _image(
-    state: FunctionState, deployment: Deployment, left: Remains, why: str = "its image is missing"
+def _plan_revision(
+    state: FunctionState, deployment: Deployment, surviving: SurvivingResources
 ) -> Restoration:
-    """Return what brings back a revision without its image; of two that share the traffic the proven one."""
-    proven, newer = state.serving, ""
-    if proven and proven.number != deployment.number and proven.content_hash in left.code:
-        back = f"kn-lambda rollback {state.function} {deployment.number}"
-        newer = (
-            f"; revision {proven.number} receives all traffic; run `{back}` to switch to the newer revision"
-        )
-        deployment = proven
+    rollout = state.rollout
+    if _is_image_missing(state, surviving):
+        return _plan_rebuild(state, deployment, surviving)
+    if surviving.gone and surviving.is_foreign and deployment.content_hash in surviving.code:
+        return _plan_rebuild(state, deployment, surviving, "its image is in another environment's registry")
+    if surviving.gone:
+        return Restoration(action=Action.HEAL, why="its Kubernetes objects are missing")
+    description = describe(state)
+    if rollout and surviving.seen:
+        description["rollout"]["waits"] = surviving.seen.message
+    status = status_of(description, Observed(undelivered=surviving.undelivered))
+    problem = status.first(Reason.REVISION_FAILED, Reason.STARTING) or status.first(Reason.UNDELIVERED)
+    if problem is None:
+        return Restoration(action=Action.NONE)
+    is_final = problem.reason is Reason.REVISION_FAILED or (
+        problem.reason is Reason.UNDELIVERED and surviving.is_cut_off
+    )
+    return Restoration(action=Action.IMPOSSIBLE if is_final else Action.WAIT, why=problem.line)
+
+
+def _is_image_missing(state: FunctionState, surviving: SurvivingResources) -> bool:
+    return surviving.has_image is False or (
+        surviving.has_image is None
+        and _IMAGE_NOT_FOUND.search(_rollout_message(state, surviving)) is not None
+    )
+
+
+def _rollout_message(state: FunctionState, surviving: SurvivingResources) -> str:
+    """Return why the revision does not run yet."""
+    return (surviving.seen.message if surviving.seen else "") or (
+        state.rollout.failure if state.rollout else ""
+    )
+
+
+def _plan_rebuild(
+    state: FunctionState,
+    deployment: Deployment,
+    surviving: SurvivingResources,
+    why: str = "its image is missing",
+) -> Restoration:
+    """Plan the rebuild of a revision's missing image. During a canary, use the stable revision."""
+    serving, hint = state.serving, ""
+    if serving and serving.number != deployment.number and serving.content_hash in surviving.code:
+        command = f"kn-lambda rollback {state.function} {deployment.number}"
+        hint = f"; revision {serving.number} receives all traffic; run `{command}` to switch to the newer revision"
+        deployment = serving
     if not deployment.content_hash:
         why = f"its prebuilt image is missing: push {deployment.image} again"
         return Restoration(action=Action.IMPOSSIBLE, why=why)
-    if deployment.content_hash not in left.code:
+    if deployment.content_hash not in surviving.code:
         why = "its image is missing and its code is no longer stored: deploy it again"
         return Restoration(action=Action.IMPOSSIBLE, why=why)
     build = state.build
@@ -301,28 +311,32 @@ def _image(
         why += f", and the rebuild failed: {build.message or build.reason}"
     return Restoration(
         action=Action.BUILD,
-        why=why + newer,
+        why=why + hint,
         revision=deployment.number,
-        build_seconds=_seconds(build, deployment),
+        build_seconds=_build_seconds(build, deployment),
     )
 
 
-def _with_objects(found: Restoration, state: FunctionState, left: Remains) -> Restoration:
+def _with_objects(
+    restoration: Restoration, state: FunctionState, surviving: SurvivingResources
+) -> Restoration:
     configuration = (state.deployment or state).configuration
-    secrets = {(each.secret, each.key) for each in configuration.secrets}
-    return replace(found, has_image=left.has_image, objects=left.gone, secrets=tuple(sorted(secrets)))
+    secrets = {(reference.secret, reference.key) for reference in configuration.secrets}
+    return replace(
+        restoration, has_image=surviving.has_image, objects=surviving.gone, secrets=tuple(sorted(secrets))
+    )
 
 
-def _seconds(build: Build | None, deployment: Deployment) -> float | None:
+def _build_seconds(build: Build | None, deployment: Deployment) -> float | None:
     if build and build.build_id == deployment.build_id and build.started_at and build.completed_at:
         return (build.completed_at - build.started_at).total_seconds()
     return None
 
 
-# Brings functions back whose objects, images or builds are gone, one at a time and in any order.
+# Restores functions whose objects, images or builds are missing, one at a time and in any order.
 #
-# It changes nothing of a function that runs. So it can be interrupted and repeated, and any replica can go
-# on.
+# A running function is not changed. A restore can therefore be interrupted and repeated, and any replica can
+# resume it.
 
 
 @dataclass(frozen=True)
@@ -330,13 +344,13 @@ class Restorer:
     """Plans and restores functions. Thread-safe."""
 
     find: Callable[[FunctionId], FunctionState]
-    kept_code: KeptCode
+    kept_code: RevisionCodeStore
     differences: Callable[[str], Iterable[Step]]
-    """Returns those of a stack's objects from their records."""
+    """Returns the differences between a stack's objects and their recorded state."""
     apply: Callable[[FunctionId, DriftHeal], object]
     repository: str
-    """The one that builds push to."""
-    look: Look
+    """The repository that builds push to."""
+    look: GetObservation
     triggers: FunctionTriggers
     has_image: Callable[[str], bool | None]
     """Returns whether an image exists; None: not known."""
@@ -344,54 +358,60 @@ class Restorer:
     """Returns the names of the Jobs of all builds."""
 
     def plan(self, function: FunctionId) -> Restoration:
-        """Return what would bring a function back; nothing is changed. Raises PlatformError."""
-        return self._planned(function)[0]
+        """Plan a function's restoration without changing anything. Raises PlatformError."""
+        return self._inspect_and_plan(function)[0]
 
     def restore(self, function: FunctionId, *, renew: bool = False) -> Restoration:
-        """Put back a function's objects, and return what was planned. Raises PlatformError.
+        """Recreate a function's objects and return the plan. Raises PlatformError.
 
-        A build is the caller's to start, as any other. `renew` applies the environment's present settings,
-        also to a function that runs.
+        The caller starts any build. `renew` applies the environment's current settings, even to a running
+        function.
         """
-        found, left = self._planned(function)
-        if renew or (found.objects and found.action in (Action.HEAL, Action.BUILD)):
-            self.apply(function, DriftHeal(resources=left.drifted, renew=renew))
-        return found
+        restoration, surviving = self._inspect_and_plan(function)
+        if renew or (restoration.objects and restoration.action in (Action.HEAL, Action.BUILD)):
+            self.apply(function, DriftHeal(resources=surviving.drifted, renew=renew))
+        return restoration
 
-    def _planned(self, function: FunctionId) -> tuple[Restoration, Remains]:
+    def _inspect_and_plan(self, function: FunctionId) -> tuple[Restoration, SurvivingResources]:
         state = self.find(function)
         require_known(state)
-        left = self._remains(state)
-        return restoration_of(state, left), left
+        surviving = self._inspect(state)
+        return plan_restoration(state, surviving), surviving
 
-    def _remains(self, state: FunctionState) -> Remains:
+    def _inspect(self, state: FunctionState) -> SurvivingResources:
         build, deployment = state.build, state.deployment
         if build and build.is_live and (not state.has_job or build.job_name in self.jobs()):
-            return Remains(has_job=True)
+            return SurvivingResources(has_job=True)
         if deployment is None:
-            return Remains(code=self.kept_code.available(state.function))
-        has_image, own = self._image(deployment), self.repository
-        seen = self.look(state.function) if state.rollout else None
-        # Objects of a revision that starts without a complaint are looked at when it is ready.
-        starts = seen is not None and not seen.message
-        left = Remains(
-            drifted=() if starts else drifted(self.differences(state.function.stack)),
+            return SurvivingResources(code=self.kept_code.available(state.function))
+        has_image, repository = self._check_image(deployment), self.repository
+        observation = self.look(state.function) if state.rollout else None
+        # If a revision is starting without errors, its objects are checked once it is ready.
+        is_starting = observation is not None and not observation.message
+        surviving = SurvivingResources(
+            drifted=() if is_starting else drifted_resources(self.differences(state.function.stack)),
             has_image=has_image,
-            is_foreign=not deployment.image.startswith((f"{own}:", f"{own}@")),
-            seen=seen,
+            is_foreign=not deployment.image.startswith((f"{repository}:", f"{repository}@")),
+            seen=observation,
         )
-        if not starts and not left.drifted:  # events reach it only long after its Triggers are made
-            found = self.triggers.undelivered(state.function, takes_others=bool(deployment.configuration.on))
-            left = replace(left, undelivered=found.why, is_cut_off=found.is_cut_off) if found else left
+        if not is_starting and not surviving.drifted:  # new Triggers take a long time to deliver events
+            delivery_problem = self.triggers.check_delivery(
+                state.function, takes_others=bool(deployment.configuration.on)
+            )
+            surviving = (
+                replace(surviving, undelivered=delivery_problem.why, is_cut_off=delivery_problem.is_cut_off)
+                if delivery_problem
+                else surviving
+            )
             # The stack may never have had the Trigger, as after a change from `amqp` to `triggers`.
-            if is_trigger_missing(left.undelivered) and self.triggers.undelivered(state.function):
-                missing = Drifted(kind="Trigger", name=state.function.name, change=GONE)
-                left = replace(left, drifted=(missing,))
-        if not needs_code(state, left):
-            return left
-        return replace(left, code=self.kept_code.available(state.function))
+            if is_trigger_missing(surviving.undelivered) and self.triggers.check_delivery(state.function):
+                missing = DriftedResource(kind="Trigger", name=state.function.name, change=GONE)
+                surviving = replace(surviving, drifted=(missing,))
+        if not needs_code(state, surviving):
+            return surviving
+        return replace(surviving, code=self.kept_code.available(state.function))
 
-    def _image(self, deployment: Deployment) -> bool | None:
+    def _check_image(self, deployment: Deployment) -> bool | None:
         try:
             return self.has_image(deployment.image)
         except PlatformError as error:

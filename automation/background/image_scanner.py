@@ -1,8 +1,9 @@
-"""Scans images that run after their rollout and each day, by the scanner of builds, and records what is bad.
+"""Scans deployed images after rollout and daily, and records their vulnerabilities.
 
-A Job scans the images of some functions, so that they share one download of the vulnerability database. All
-these Jobs have one name: so there is one at a time, whichever replica made it. Any replica records what a Job
-has found: twice is as good as once. What cannot be recorded is found again the next day.
+It uses the same scanner as builds. One Job scans the images of several functions, so that they share one
+download of the vulnerability database. The Job has a fixed name, so only one exists at a time across
+replicas. Any replica may record its results, and recording is idempotent. Results that cannot be recorded are
+found again the next day.
 """
 
 import datetime
@@ -14,110 +15,124 @@ from typing import Final
 
 from automation import provenance
 from automation.events.model import FunctionId
-from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, counted
-from automation.function_stacks.function_list import state_in
-from automation.functions.pods import obstacle
+from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, blocking_findings
+from automation.function_stacks.function_list import read_state
+from automation.functions.pods import container_start_error
 from automation.functions.state import ImageScanned
-from automation.parts import Parts
+from automation.parts import Dependencies
 from automation.periodic_tasks import SCANS, Isolated
 from components.manifests import rescan
 from components.manifests.kaniko import as_pods_know
 from monitor import trivy
 
 SCAN_SECONDS: Final = 60.0
-"""How often the Job that scans images that run is looked after."""
+"""Interval at which the scan Job is checked."""
 
-PERIOD: Final = datetime.timedelta(days=1)
-ROLLOUTS: Final = datetime.timedelta(hours=1)
-"""How often images are looked for that run since then. What builds have scanned waits for the next day."""
-FUNCTIONS: Final = 20
-"""Most functions whose images one Job scans: its reports have to fit into a log of 10 MiB."""
+FULL_SCAN_INTERVAL: Final = datetime.timedelta(days=1)
+NEW_IMAGE_INTERVAL: Final = datetime.timedelta(hours=1)
+"""Interval of the check for newly deployed images. Images scanned during their build wait a day."""
+MAX_FUNCTIONS_PER_JOB: Final = 20
+"""Maximum number of functions per Job, whose reports must fit into a 10 MiB log."""
 
-_ENDED: Final = ("Succeeded", "Failed")
-_READY: Final = datetime.timedelta(minutes=10)
+_TERMINAL_PHASES: Final = ("Succeeded", "Failed")
+_ROLLOUT_ALLOWANCE: Final = datetime.timedelta(minutes=10)
 """Time that a rollout may take until the image runs."""
-_NONE: Final = Scan(status=FAILED, message="the scanner reported no result for this image")
+_NO_RESULT: Final = Scan(status=FAILED, message="the scanner reported no result for this image")
 _LOG: Final = logging.getLogger(__name__)
 
 
 class ImageScanner:
-    """One round at a time, in one thread."""
+    """Runs the image scans. Not thread-safe."""
 
-    def __init__(self, parts: Parts, apply: Callable[[FunctionId, ImageScanned], bool]) -> None:
-        self._parts = parts
+    def __init__(self, deps: Dependencies, apply: Callable[[FunctionId, ImageScanned], bool]) -> None:
+        self._deps = deps
         self._apply = apply
-        self._cursor = parts.turn(SCANS)
-        """Has the last function that was scanned in a pass, and the time of the next pass."""
-        self._rollouts = parts.turn(f"new-{SCANS}")
-        """Has the time of the last look for new images between passes."""
+        self._cursor = deps.task_cursor(SCANS)
+        """Stores the last function scanned in this pass, and the time of the next pass."""
+        self._new_image_cursor = deps.task_cursor(f"new-{SCANS}")
+        """Stores the time of the last check for new images."""
         self._marks: dict[str, str] = {}
-        """Stacks at the last look for rollouts. Others have changed since."""
-        self._policy = parts.settings.scans.of_running
+        """The change marker of each stack at the last check for new images."""
+        self._policy = deps.settings.scans.of_running
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Record what the last Job has found, or start the next one; return the number of functions in it.
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Record the last Job's results, or start the next Job. Return its number of functions.
 
         Raises DependencyUnavailable.
         """
-        pod = self._parts.jobs.pod(rescan.NAME)
+        pod = self._deps.jobs.pod(rescan.NAME)
         if pod is None:
-            return self._begin()
-        if pod["status"].get("phase") not in _ENDED:
-            if why := obstacle(pod["status"]):
-                _LOG.warning("daily scan of deployed images skipped", extra={"kl_error": why})
-                self._parts.jobs.delete(rescan.NAME)
+            return self._start_job()
+        if pod["status"].get("phase") not in _TERMINAL_PHASES:
+            if reason := container_start_error(pod["status"]):
+                _LOG.warning("daily scan of deployed images skipped", extra={"kl_error": reason})
+                self._deps.jobs.delete(rescan.NAME)
             return 0
         stacks = pod["metadata"]["annotations"][rescan.STACKS].split()
-        found = self._reports()
+        scans = self._read_reports()
         for stack in stacks:
             with Isolated("failed to record a scan result", kl_stack=stack):
-                self._record(stack, found)
-        self._parts.jobs.delete(rescan.NAME)
+                self._record(stack, scans)
+        self._deps.jobs.delete(rescan.NAME)
         return len(stacks)
 
-    def _reports(self) -> Mapping[str, Scan]:
-        log = self._parts.build_logs.scanned(rescan.NAME)
+    def _read_reports(self) -> Mapping[str, Scan]:
+        log = self._deps.build_logs.open_scanner_log(rescan.NAME)
         try:
             return (
-                reports(provenance.whole(log, self._parts.system).decode("utf-8", "replace")) if log else {}
+                parse_reports(provenance.read_scanner_log(log, self._deps.system).decode("utf-8", "replace"))
+                if log
+                else {}
             )
         except ValueError as error:
             _LOG.warning("failed to read scan reports", extra={"kl_error": str(error)})
             return {}
 
-    def _begin(self) -> int:
-        place, now = self._cursor.place(), self._parts.clock()
-        if not place.last and place.at and now < place.at:
-            return 0 if self._parts.settings.scans.builds else self._begin_new(now)
-        listed = [
-            one.name for one in itertools.islice(self._parts.stacks.listed(after=place.last), FUNCTIONS)
+    def _start_job(self) -> int:
+        position, now = self._cursor.position(), self._deps.clock()
+        if not position.last and position.at and now < position.at:
+            return 0 if self._deps.settings.scans.builds else self._start_job_for_new_images(now)
+        names = [
+            entry.name
+            for entry in itertools.islice(
+                self._deps.stacks.list_stacks(after=position.last), MAX_FUNCTIONS_PER_JOB
+            )
         ]
-        running = self._running(listed)
-        if running and not self._parts.jobs.create(self._job(running)):
-            return 0  # the last one is still being deleted, or waits for a node
-        next_pass = place.at if place.last else now + PERIOD
-        last = listed[-1] if len(listed) == FUNCTIONS else ""
-        self._cursor.move(replace(place, last=last, at=next_pass))
+        running = self._running_images(names)
+        if running and not self._deps.jobs.create(self._job(running)):
+            return 0  # the previous Job is still being deleted, or is waiting for a node
+        next_pass = position.at if position.last else now + FULL_SCAN_INTERVAL
+        last = names[-1] if len(names) == MAX_FUNCTIONS_PER_JOB else ""
+        self._cursor.advance(replace(position, last=last, at=next_pass))
         return len(running)
 
-    def _begin_new(self, now: datetime.datetime) -> int:
-        """Start the Job for images that were rolled out since the last look; too many wait for the pass."""
-        place = self._rollouts.place()
-        since = place.at or now - ROLLOUTS
-        if now < since + ROLLOUTS:
+    def _start_job_for_new_images(self, now: datetime.datetime) -> int:
+        """Scan the images deployed since the last check. Any over the limit wait for the daily pass."""
+        position = self._new_image_cursor.position()
+        since = position.at or now - NEW_IMAGE_INTERVAL
+        if now < since + NEW_IMAGE_INTERVAL:
             return 0
-        before, self._marks = self._marks, {one.name: one.mark for one in self._parts.stacks.listed()}
-        changed = [name for name, mark in self._marks.items() if not mark or before.get(name) != mark]
-        running = dict(itertools.islice(self._running(changed, since - _READY).items(), FUNCTIONS))
-        if running and not self._parts.jobs.create(self._job(running)):
-            self._marks = before
+        previous_marks, self._marks = (
+            self._marks,
+            {entry.name: entry.mark for entry in self._deps.stacks.list_stacks()},
+        )
+        changed = [name for name, mark in self._marks.items() if not mark or previous_marks.get(name) != mark]
+        running = dict(
+            itertools.islice(
+                self._running_images(changed, since - _ROLLOUT_ALLOWANCE).items(), MAX_FUNCTIONS_PER_JOB
+            )
+        )
+        if running and not self._deps.jobs.create(self._job(running)):
+            self._marks = previous_marks
             return 0
-        self._rollouts.move(replace(place, at=now))
+        self._new_image_cursor.advance(replace(position, at=now))
         return len(running)
 
-    def _running(self, stacks: Iterable[str], since: datetime.datetime | None = None) -> dict[str, str]:
+    def _running_images(
+        self, stacks: Iterable[str], since: datetime.datetime | None = None
+    ) -> dict[str, str]:
         """Return the images that functions run, by stack; with `since` those deployed after that time."""
-        states = ((stack, state_in(self._parts.stacks, stack)) for stack in stacks)
+        states = ((stack, read_state(self._deps.stacks, stack)) for stack in stacks)
         return {
             stack: state.running_image
             for stack, state in states
@@ -126,7 +141,7 @@ class ImageScanner:
         }
 
     def _job(self, running: Mapping[str, str]) -> dict[str, object]:
-        settings = self._parts.settings
+        settings = self._deps.settings
         assert settings.scanner is not None
         return rescan.job(
             rescan.RescanArgs(
@@ -143,35 +158,35 @@ class ImageScanner:
             )
         )
 
-    def _record(self, stack: str, found: Mapping[str, Scan]) -> None:
+    def _record(self, stack: str, scans: Mapping[str, Scan]) -> None:
         """Record the findings of a function's image; one that was not scanned is logged."""
-        state = state_in(self._parts.stacks, stack)
+        state = read_state(self._deps.stacks, stack)
         image = state.running_image if state else ""
         if state is None or not image:
             return
-        scan = found.get(as_pods_know(image, self._parts.settings.registry_options.push_address), _NONE)
+        scan = scans.get(as_pods_know(image, self._deps.settings.registry_options.push_address), _NO_RESULT)
         extra = {"kl_function": str(state.function), "kl_image": image}
         if scan.status != COMPLETE:
             _LOG.warning("deployed image was not scanned", extra={**extra, "kl_error": scan.message})
             return
-        findings = counted(self._policy, scan.findings)
+        findings = blocking_findings(self._policy, scan.findings)
         if self._apply(state.function, ImageScanned(image=image, findings=findings)) and findings:
             extra["kl_findings"] = ", ".join(map(str, findings))
             _LOG.warning("deployed image has vulnerabilities", extra=extra)
 
 
-def reports(log: str) -> dict[str, Scan]:
+def parse_reports(log: str) -> dict[str, Scan]:
     """Return the scans in the log of a Job, by image. Pure."""
-    _, *parts = f"\n{log}".split(f"\n{rescan.IMAGE}")
-    images = (part.partition("\n") for part in parts)
-    return {image: _report(text) for image, _, text in images}
+    _, *sections = f"\n{log}".split(f"\n{rescan.IMAGE}")
+    images = (section.partition("\n") for section in sections)
+    return {image: _parse_report(text) for image, _, text in images}
 
 
-def _report(text: str) -> Scan:
+def _parse_report(text: str) -> Scan:
     if text.startswith(rescan.ERROR):
         return Scan(status=FAILED, message=text.removeprefix(rescan.ERROR).strip())
     try:
         findings = trivy.summary(text.encode())["findings"]
     except trivy.UnreadableReport as error:
         return Scan(status=FAILED, message=str(error))
-    return Scan(status=COMPLETE, findings=tuple(Finding(**one) for one in findings))
+    return Scan(status=COMPLETE, findings=tuple(Finding(**finding) for finding in findings))

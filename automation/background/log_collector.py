@@ -1,8 +1,8 @@
-"""Keeps the lines of functions' logs, and records the calls that they tell of.
+"""Collects function logs, and records the invocations that they report.
 
-One replica at a time reads the pods' logs, every few seconds: an idle pod stays for 30 seconds, so its last
-lines are read, too. A call costs nothing here, a pod that writes one request for its lines in a minute. What
-another replica had read and not yet stored is read again, as long as the pod exists.
+One replica at a time reads the pod logs every few seconds. An idle pod lives for 30 seconds, so its last
+lines are read too. The cost does not depend on the number of invocations: an active pod causes one storage
+request per minute. Lines that another replica read but did not store are read again, if the pod still exists.
 """
 
 import contextlib
@@ -14,150 +14,181 @@ from typing import Any, Final
 
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.pods import last_end
+from automation.functions.pods import last_container_exit
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.sources import DAY, HOUR, KeptLogs, PodLogs, PodReader, now_ns, restarts_of, revision_of
-from automation.periodic_tasks import Isolated, ReplicaTurn, ScanCursor, map_in_context
-from automation.runs.calls import Call, PodCalls, is_durable, tells_calls
-from automation.runs.list import PROCESS_ENDED, FailedCalls, OpenEvents, fewer
+from automation.logs.sources import (
+    DAY,
+    HOUR,
+    BucketLogStore,
+    PodLogs,
+    PodReader,
+    now_ns,
+    restarts_of,
+    revision_of,
+)
+from automation.periodic_tasks import Isolated, TaskCursor, TaskLease, map_in_context
+from automation.runs.calls import InvocationRecord, PodInvocationBuffer, has_invocation_history, is_durable
+from automation.runs.list import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
 from automation.runs.record import FAILED, Entry
 from state_storage.system import REAL, System
 
 LOG_SECONDS: Final = 10.0
 LOCAL_LOG_SECONDS: Final = 1.0
-"""How often functions' pods are read for their new log lines. The local platform's logs have no times: lines
-get that of their reading."""
+"""Interval at which pod logs are polled.
+
+On the local platform, logs have no timestamps, so a line gets the time at which it is read.
+"""
 
 FLUSH_SECONDS: Final = 60
-"""How long the lines of a running pod wait for others, as each object costs a request."""
-CALLS_SECONDS: Final = 300
-"""How long further calls of a function wait for others, while its pods live: readers find them there."""
+"""How long a running pod's lines are buffered. Each stored object costs a request."""
+INVOCATION_FLUSH_SECONDS: Final = 300
+"""How long a function's invocations are buffered. Meanwhile, queries read them from the pods."""
 FLUSH_CHARACTERS: Final = 256 * 1024
-MAX_CHARACTERS: Final = 4 * 1024 * 1024
-"""Lines of one pod that wait for a storage that is away; then the pod's log is read no further."""
-TURN: Final = datetime.timedelta(seconds=40)
-"""Time after which another replica goes on for one that is silent."""
+MAX_BUFFERED_CHARACTERS: Final = 4 * 1024 * 1024
+"""Buffer limit per pod while storage is unavailable. At the limit, reading pauses."""
+LEASE_DURATION: Final = datetime.timedelta(seconds=40)
+"""Time after which another replica takes over from an unresponsive one."""
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 _READERS: Final = 8
-ROUND_CHARACTERS: Final = 512 * 1024
-"""What is kept of a pod that writes all the time, in a round. If it writes more, Kubernetes deletes lines
-before they are read."""
+CHARACTERS_PER_POLL: Final = 512 * 1024
+"""Sustained read limit per pod and poll.
+
+If a pod writes more, Kubernetes deletes lines before they are read.
+"""
 BURST_CHARACTERS: Final = 16 * 1024 * 1024
-"""What is kept of one that writes much at once: all that Kubernetes has of it, before the pod ends."""
+"""Burst read limit per pod, which covers all that Kubernetes retains of its log."""
 
 Json = Mapping[str, Any]
 
 
 class FunctionLogCollector:
-    """Reads all pods, one round at a time. Without a store the lines are kept elsewhere.
+    """Polls the logs of all function pods. Without `store`, another system stores the lines.
 
-    `record` stores failed calls, `keep` the last calls of a function; both raise DependencyUnavailable.
+    `record` stores failed invocations, and `store_invocations` stores a function's latest invocations. Both
+    raise DependencyUnavailable.
     """
 
     def __init__(
         self,
         logs: PodLogs,
-        store: KeptLogs | None,
+        store: BucketLogStore | None,
         record: Callable[[Iterable[Entry]], None],
-        find: Callable[[FunctionId], FunctionState],
-        cursor: ScanCursor,
+        find_state: Callable[[FunctionId], FunctionState],
+        cursor: TaskCursor,
         now: Callable[[], datetime.datetime],
-        keep: Callable[[FunctionId, Iterable[Call]], None],
+        store_invocations: Callable[[FunctionId, Iterable[InvocationRecord]], None],
         system: System = REAL,
     ) -> None:
         self._system = system
-        self._keep = keep
-        self._kept_at: dict[FunctionId, float] = {}
+        self._store_invocations = store_invocations
+        self._stored_at: dict[FunctionId, float] = {}
         self._logs = logs
         self._store = store
         self._record = record
-        self._find = find
-        self._turn = ReplicaTurn(cursor, now, TURN, system)
-        self._pods: dict[str, _Pod] = {}
+        self._find_state = find_state
+        self._lease = TaskLease(cursor, now, LEASE_DURATION, system)
+        self._pods: dict[str, _PodBuffer] = {}
         self._events = defaultdict[FunctionId, OpenEvents](OpenEvents)
         self._readers = system.executor(_READERS, "pod-log")
         self._lock = system.lock()
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Read the new lines of all pods, and return the number of pods.
 
         An error with one pod or function affects no other. Raises DependencyUnavailable if pods cannot be
         listed.
         """
         with self._lock:
-            if not self._turn.is_ours():
+            if not self._lease.try_acquire():
                 self._pods.clear()
                 return 0
-            present = {pod["metadata"]["name"]: pod for pod in self._logs.pods(None)}
-            self._meet([pod for name, pod in present.items() if name not in self._pods])
-            map_in_context(self._readers, lambda pod: pod.read(present, ended), self._pods.values())
+            existing_pods = {pod["metadata"]["name"]: pod for pod in self._logs.pods(None)}
+            self._track_pods([pod for name, pod in existing_pods.items() if name not in self._pods])
+            map_in_context(
+                self._readers, lambda pod: pod.read(existing_pods, should_stop), self._pods.values()
+            )
             self._record_failures()
-            self._keep_calls()
+            self._flush_invocations()
             map_in_context(self._readers, lambda pod: pod.flush(self._store), self._pods.values())
-            self._pods = {name: pod for name, pod in self._pods.items() if name in present or pod.waits}
-            return len(present)
+            self._pods = {
+                name: pod
+                for name, pod in self._pods.items()
+                if name in existing_pods or pod.has_buffered_data
+            }
+            return len(existing_pods)
 
     def close(self) -> None:
-        """Store what was read, and let another replica go on."""
+        """Flush the buffers so that another replica can take over."""
         with self._lock:
             for pod in self._pods.values():
                 pod.flush(self._store, now=True)
-            self._keep_calls(now=True)
+            self._flush_invocations(now=True)
             self._readers.shutdown(wait=False, cancel_futures=True)
 
-    def _meet(self, pods: Iterable[Json]) -> None:
-        """Begin to read pods, each behind its last kept line. After an error the next round tries again."""
+    def _track_pods(self, pods: Iterable[Json]) -> None:
+        """Start reading pods after their last stored line. After an error, the next poll retries."""
         by_function = defaultdict[FunctionId, list[Json]](list)
         for pod in pods:
             with Isolated("failed to read a pod log", kl_pod=pod["metadata"]["name"]):
-                by_function[FunctionId.labelled(pod)].append(pod)
-        for function, own in by_function.items():
+                by_function[FunctionId.from_labels(pod)].append(pod)
+        for function, function_pods in by_function.items():
             with Isolated("failed to read a pod log", kl_function=str(function)):
-                state, ends = self._find(function), self._ends(function, own)
-                for pod in own:
+                state, last_line_times = (
+                    self._find_state(function),
+                    self._last_stored_times(function, function_pods),
+                )
+                for pod in function_pods:
                     name = pod["metadata"]["name"]
                     reader = PodReader(
-                        self._logs, name, revision_of(state, pod), ends.get(name, 0), self._system
+                        self._logs, name, revision_of(state, pod), last_line_times.get(name, 0), self._system
                     )
-                    self._pods[name] = _Pod(name, function, self._events[function], reader, self._system)
+                    self._pods[name] = _PodBuffer(
+                        name, function, self._events[function], reader, self._system
+                    )
 
-    def _ends(self, function: FunctionId, pods: Sequence[Json]) -> Mapping[str, int]:
-        """Return the time of the last kept line by pod; most have written in the last hour, or are new."""
+    def _last_stored_times(self, function: FunctionId, pods: Sequence[Json]) -> Mapping[str, int]:
+        """Return the time of each pod's last stored line. Most pods are new or wrote in the last hour."""
         now = now_ns(self._system)
-        begun = min(_nanoseconds(pod["metadata"]["creationTimestamp"]) for pod in pods)
-        ends: Mapping[str, int] = {}
+        earliest_start = min(_nanoseconds(pod["metadata"]["creationTimestamp"]) for pod in pods)
+        last_line_times: Mapping[str, int] = {}
         if self._store is None:
-            return ends
-        for back in (HOUR, DAY, now):
-            ends = self._store.ends(function, max(begun, now - back))
-            if now - back <= begun or all(pod["metadata"]["name"] in ends for pod in pods):
+            return last_line_times
+        for lookback in (HOUR, DAY, now):
+            last_line_times = self._store.last_line_times(function, max(earliest_start, now - lookback))
+            if now - lookback <= earliest_start or all(
+                pod["metadata"]["name"] in last_line_times for pod in pods
+            ):
                 break
-        return ends
+        return last_line_times
 
-    def _keep_calls(self, *, now: bool = False) -> None:
-        """Store the calls of functions whose time has come."""
-        recent = self._system.monotonic() - CALLS_SECONDS
-        self._kept_at = {function: at for function, at in self._kept_at.items() if at > recent}
-        by_function = defaultdict[FunctionId, list[_Pod]](list)
+    def _flush_invocations(self, *, now: bool = False) -> None:
+        """Store the buffered invocations of the functions that are due."""
+        cutoff = self._system.monotonic() - INVOCATION_FLUSH_SECONDS
+        self._stored_at = {
+            function: stored_at for function, stored_at in self._stored_at.items() if stored_at > cutoff
+        }
+        by_function = defaultdict[FunctionId, list[_PodBuffer]](list)
         for pod in (pod for pod in self._pods.values() if pod.calls):
             by_function[pod.function].append(pod)
 
-        def keep(function: FunctionId) -> None:
+        def flush_function(function: FunctionId) -> None:
             pods = by_function[function]
-            if now or function not in self._kept_at or any(pod.is_leaving for pod in pods):
+            if now or function not in self._stored_at or any(pod.is_terminating for pod in pods):
                 with (
                     Isolated("failed to store invocations", kl_function=str(function)),
                     _clearing([pod.calls.clear for pod in pods]),
                 ):
-                    self._keep(function, [call for pod in pods for call in pod.calls.calls()])
-                    self._kept_at[function] = self._system.monotonic()
+                    self._store_invocations(
+                        function, [call for pod in pods for call in pod.calls.invocations()]
+                    )
+                    self._stored_at[function] = self._system.monotonic()
 
-        map_in_context(self._readers, keep, by_function)
+        map_in_context(self._readers, flush_function, by_function)
 
     def _record_failures(self) -> None:
-        """Record the failed calls of this round."""
-        by_function = defaultdict[FunctionId, list[_Pod]](list)
+        """Record the failed invocations that this poll found."""
+        by_function = defaultdict[FunctionId, list[_PodBuffer]](list)
         for pod in self._pods.values():
             if pod.failed:
                 by_function[pod.function].append(pod)
@@ -166,7 +197,7 @@ class FunctionLogCollector:
                 Isolated("failed to store failed invocations", kl_function=str(function)),
                 _clearing([pod.failed.clear for pod in pods]),
             ):
-                self._record(fewer(entry for pod in pods for entry in pod.failed))
+                self._record(sample_failures(entry for pod in pods for entry in pod.failed))
 
 
 @contextlib.contextmanager
@@ -187,8 +218,8 @@ def _clearing(clear: Iterable[Callable[[], None]]) -> Iterator[None]:
             clear_buffer()
 
 
-class _Pod:
-    """What was read of a pod's log, and waits to be stored."""
+class _PodBuffer:
+    """The data from one pod's log that is not stored yet."""
 
     def __init__(
         self, name: str, function: FunctionId, events: OpenEvents, reader: PodReader, system: System
@@ -196,42 +227,47 @@ class _Pod:
         self._system = system
         self.function = function
         self.failed: list[Entry] = []
-        self.calls = PodCalls(reader.revision)
+        self.calls = PodInvocationBuffer(reader.revision)
         self._name = name
         self._reader = reader
-        self._failures = FailedCalls(function, events)
+        self._failures = FailedInvocationParser(function, events)
         self._lines: list[PodLine] = []
         self._characters = 0
-        self._allowed = BURST_CHARACTERS
-        self.is_leaving = False
-        """Whether Kubernetes may soon know no more of what was read: the pod ends, or its container has."""
+        self._read_budget = BURST_CHARACTERS
+        self.is_terminating = False
+        """Whether Kubernetes may soon discard the log, because the pod or its container is ending."""
         self._restarts = 0
 
     @property
-    def waits(self) -> bool:
+    def has_buffered_data(self) -> bool:
         """Whether something is still to be stored."""
         return bool(self._lines or self.failed or self.calls)
 
-    def read(self, present: Mapping[str, Json], ended: Callable[[], bool]) -> None:
+    def read(self, existing_pods: Mapping[str, Json], should_stop: Callable[[], bool]) -> None:
         """Read new lines. After an error the next round continues from the last line that was read."""
-        pod = present.get(self._name)
-        self.is_leaving = pod is None or "deletionTimestamp" in pod["metadata"]
+        pod = existing_pods.get(self._name)
+        self.is_terminating = pod is None or "deletionTimestamp" in pod["metadata"]
         if pod is None:
             return
-        self._allowed = min(self._allowed + ROUND_CHARACTERS, BURST_CHARACTERS)
+        self._read_budget = min(self._read_budget + CHARACTERS_PER_POLL, BURST_CHARACTERS)
         with Isolated("failed to read a pod log", kl_pod=self._name):
             restarts = restarts_of(pod)
-            self.is_leaving |= restarts > self._restarts
+            self.is_terminating |= restarts > self._restarts
             self._restarts = restarts
-            more = True
-            while more and self._allowed > 0 and self._characters <= MAX_CHARACTERS and not ended():
-                lines, more = self._reader.read(restarts)
+            has_more = True
+            while (
+                has_more
+                and self._read_budget > 0
+                and self._characters <= MAX_BUFFERED_CHARACTERS
+                and not should_stop()
+            ):
+                lines, has_more = self._reader.read(restarts)
                 self._add(lines, pod)
 
-    def flush(self, store: KeptLogs | None, *, now: bool = False) -> None:
-        """Store the lines if it is time."""
+    def flush(self, store: BucketLogStore | None, *, now: bool = False) -> None:
+        """Store the buffered lines if they are due."""
         due = self._lines and self._lines[0].at <= now_ns(self._system) - FLUSH_SECONDS * SECOND
-        if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):
+        if self._lines and (now or due or self.is_terminating or self._characters > FLUSH_CHARACTERS):
             with (
                 Isolated("failed to store log lines", kl_function=str(self.function)),
                 _clearing([self._clear_lines]),
@@ -245,21 +281,23 @@ class _Pod:
     def _add(self, lines: Sequence[PodLine], pod: Json) -> None:
         self._lines += lines
         self._characters += sum(len(line.text) + 1 for line in lines)
-        self._allowed -= self._reader.new_bytes
-        if tells_calls(pod):
-            self.calls.feed(lines, self._reader.kept_calls)
+        self._read_budget -= self._reader.new_bytes
+        if has_invocation_history(pod):
+            self.calls.feed(lines, self._reader.invocation_records)
         entries = list(self._failures.feed(lines))
-        end = None
+        process_end = None
         if any(entry.message == PROCESS_ENDED for entry in entries):
             with Isolated("failed to parse a pod status", kl_pod=self._name):
-                end = last_end([pod], _EPOCH)
+                process_end = last_container_exit([pod], _EPOCH)
         for entry in entries:
             message = (
-                f"{entry.message}: {end.why}" if end and entry.message == PROCESS_ENDED else entry.message
+                f"{entry.message}: {process_end.why}"
+                if process_end and entry.message == PROCESS_ENDED
+                else entry.message
             )
             is_attempt = entry.kind == FAILED and is_durable(pod)
             self.failed.append(replace(entry, message=message, is_attempt=is_attempt))
 
 
-def _nanoseconds(stamp: str) -> int:
-    return int(datetime.datetime.fromisoformat(stamp).timestamp()) * SECOND
+def _nanoseconds(timestamp: str) -> int:
+    return int(datetime.datetime.fromisoformat(timestamp).timestamp()) * SECOND

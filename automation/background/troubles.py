@@ -1,7 +1,7 @@
-"""Finds the functions by which people lose, for alerts and the doctor.
+"""Finds failing and orphaned functions, for alerts and `kn-lambda doctor`.
 
-All of it is read from buckets and the cluster. So every replica knows it, also after its restart, and a call
-counts although the function's own counters have died with its process.
+All data comes from buckets and the cluster. Every replica therefore has it, even after a restart, and a
+failed invocation counts even if the function's own counters were lost with its process.
 """
 
 import datetime
@@ -10,33 +10,33 @@ from collections.abc import Callable, Mapping
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, Self
 
-from automation.calls.calls import ProcessEnds
+from automation.calls.calls import ProcessExits
 from automation.events.model import FunctionId
-from automation.functions.failed_calls import may_go_on
+from automation.functions.failed_calls import may_recur
 from automation.functions.state import Phase
 from automation.functions.status import Reason
-from automation.parts import Parts
+from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated
 from automation.runs.list import Failures
 from automation.runs.record import FAILED
 from components.declarations import Program
 
-TROUBLE_SECONDS: Final = 30.0
-"""Interval of the looks at failed calls, and the shortest one of those at all functions."""
-SURVEY_SECONDS: Final = 900.0
-"""The longest one of those at all functions."""
-RECENT: Final = datetime.timedelta(minutes=10)
-"""How long a failed call counts."""
+FAILURE_CHECK_SECONDS: Final = 30.0
+"""Interval of the check for failed invocations, and minimum interval of the survey."""
+MAX_SURVEY_SECONDS: Final = 900.0
+"""Maximum interval of the survey of all functions."""
+FAILURE_WINDOW: Final = datetime.timedelta(minutes=10)
+"""How long a failed invocation counts."""
 
-_SURVEYED: Final = 20
-"""Functions that are looked at for each second of the interval: each takes about a millisecond of CPU."""
-_LOOKED_UP: Final = 50
-"""Functions whose last failed calls are read; those with most failed calls come first."""
-_LAST: Final = 3
+_FUNCTIONS_PER_SECOND: Final = 20
+"""Functions surveyed per second of the interval. Each takes about a millisecond of CPU."""
+_MAX_INSPECTED_FUNCTIONS: Final = 50
+"""Number of functions whose latest failures are read, starting with those that fail most."""
+_INSPECTED_RUNS: Final = 3
 
 
-class _Known(NamedTuple):
-    """What is kept of a function's summary."""
+class _FunctionSummary(NamedTuple):
+    """The cached fields of a function's summary."""
 
     revision: int = 0
     changed_at: str = ""
@@ -44,78 +44,112 @@ class _Known(NamedTuple):
     is_broken: bool = False
 
     @classmethod
-    def of(cls, one: Mapping[str, Any]) -> Self:
-        is_broken = any(each["reason"] == Reason.REVISION_FAILED for each in one["status"]["conditions"])
-        return cls(one["revision"] or 0, one["desired_at"] or "", one["phase"] == Phase.DELETED, is_broken)
+    def from_json(cls, summary: Mapping[str, Any]) -> Self:
+        is_broken = any(
+            condition["reason"] == Reason.REVISION_FAILED for condition in summary["status"]["conditions"]
+        )
+        return cls(
+            summary["revision"] or 0,
+            summary["desired_at"] or "",
+            summary["phase"] == Phase.DELETED,
+            is_broken,
+        )
 
 
-class Troubles:
-    """What the last rounds have found; it stays while nothing can be read. Attributes are for any thread.
+class HealthMonitor:
+    """The results of the latest checks, which are retained if a check fails.
 
-    Rounds raise DependencyUnavailable.
+    Any thread may read the attributes. The checks raise DependencyUnavailable.
     """
 
-    def __init__(self, parts: Parts, ends: ProcessEnds) -> None:
-        self._parts = parts
-        self._ends = ends
-        self._known: Mapping[FunctionId, _Known] = {}
-        self._suspects: frozenset[FunctionId] | None = None
+    def __init__(self, deps: Dependencies, process_exits: ProcessExits) -> None:
+        self._deps = deps
+        self._process_exits = process_exits
+        self._summaries: Mapping[FunctionId, _FunctionSummary] = {}
+        self._orphan_candidates: frozenset[FunctionId] | None = None
         self.failed_calls: Mapping[FunctionId, int] = {}
-        """Calls that failed lately. An event that was tried several times is one."""
+        """Recent failed invocations by function. Retries of one event count once."""
         self.broken: frozenset[FunctionId] = frozenset()
         """Functions whose revision does not start."""
         self.unknown: frozenset[FunctionId] = frozenset()
         """Functions that are in the cluster, and not in the state."""
 
-    def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Count failed calls; return of how many functions."""
-        found = sorted(self._parts.runs.failures(within=RECENT).items(), key=lambda each: -each[1].count)
-        counts = {function: failures.count for function, failures in found}
-        for function, failures in takewhile(lambda _: not ended(), found[:_LOOKED_UP]):
+    def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Count failed invocations, and return the number of affected functions."""
+        ranked = sorted(
+            self._deps.runs.failures(within=FAILURE_WINDOW).items(), key=lambda item: -item[1].count
+        )
+        counts = {function: failures.count for function, failures in ranked}
+        for function, failures in takewhile(lambda _: not should_stop(), ranked[:_MAX_INSPECTED_FUNCTIONS]):
             with Isolated("failed to read failed invocations", kl_function=str(function)):
-                counts[function] = self._unmended(function, failures)
+                counts[function] = self._count_unresolved(function, failures)
         self.failed_calls = {function: count for function, count in counts.items() if count}
         return len(self.failed_calls)
 
-    def pace(self) -> float:
+    def next_interval(self) -> float:
         """Return the seconds until the next survey."""
-        return min(max(TROUBLE_SECONDS, (len(self._known) + len(self.unknown)) / _SURVEYED), SURVEY_SECONDS)
-
-    def survey(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Compare the cluster's functions with the recorded ones; return how many are in trouble."""
-        if self._suspects is None:  # A replica that starts reads all stacks anyway: they are known next time.
-            self._suspects = frozenset()
-            return 0
-        deployed = list(self._parts.services.functions())
-        self._known = {
-            FunctionId(one["third_party_id"], one["parser_id"]): _Known.of(one)
-            for one in self._parts.directory.summaries()
-        }
-        self.broken = frozenset(function for function, known in self._known.items() if known.is_broken)
-        # A new function's objects are there a moment before its record.
-        suspects = frozenset(one for one in deployed if not self._known.get(one, _Known()).revision)
-        self.unknown, self._suspects = self._without_owner(suspects & self._suspects), suspects
-        return len(self.broken | self.unknown)
-
-    def _without_owner(self, functions: frozenset[FunctionId]) -> frozenset[FunctionId]:
-        """Return those whose Service is in no stack: a failed update leaves it there, without revision."""
-        stacks = {one.name for one in self._parts.stacks.listed()} if functions else set()
-        return frozenset(
-            one
-            for one in functions
-            if one.stack not in stacks
-            or all(step.kind != "Service" for step in self._parts.stacks.preview(one.stack, Program()))
+        return min(
+            max(FAILURE_CHECK_SECONDS, (len(self._summaries) + len(self.unknown)) / _FUNCTIONS_PER_SECOND),
+            MAX_SURVEY_SECONDS,
         )
 
-    def _unmended(self, function: FunctionId, failures: Failures) -> int:
-        """Return the failed calls since a function's last change; 0 if the last ones need no person."""
-        known, now = self._known.get(function, _Known()), self._parts.clock()
-        last = () if known.is_deleted else self._parts.runs.find_all(failures.runs[:_LAST])
-        serving = range(known.revision, sys.maxsize)  # also those that are newer than the survey
-        if not any(run.state == FAILED and may_go_on(run.as_json(), serving, now) for run in last):
+    def survey(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Compare the cluster's functions with the state, and return how many are broken or orphaned."""
+        if (
+            self._orphan_candidates is None
+        ):  # A starting replica reads all stacks anyway, so wait for the next run.
+            self._orphan_candidates = frozenset()
             return 0
-        age = now - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
-        age = age if datetime.timedelta() < age < RECENT else RECENT
-        since = failures if age == RECENT else self._parts.runs.failures(function, age).get(function)
-        # Calls that come while a process starts again are in no log: each of its ends stands for one.
-        return since.count + self._ends.count(function.name, now - age) if since else 0
+        deployed = list(self._deps.services.list_functions())
+        self._summaries = {
+            FunctionId(entry["third_party_id"], entry["parser_id"]): _FunctionSummary.from_json(entry)
+            for entry in self._deps.function_list.summaries()
+        }
+        self.broken = frozenset(
+            function for function, summary in self._summaries.items() if summary.is_broken
+        )
+        # A new function's objects exist briefly before its record does.
+        candidates = frozenset(
+            entry for entry in deployed if not self._summaries.get(entry, _FunctionSummary()).revision
+        )
+        self.unknown, self._orphan_candidates = (
+            self._find_orphans(candidates & self._orphan_candidates),
+            candidates,
+        )
+        return len(self.broken | self.unknown)
+
+    def _find_orphans(self, functions: frozenset[FunctionId]) -> frozenset[FunctionId]:
+        """Return the functions whose Service is in no stack.
+
+        After a failed update, the Service is in the stack although there is no revision.
+        """
+        stacks = {entry.name for entry in self._deps.stacks.list_stacks()} if functions else set()
+        return frozenset(
+            function
+            for function in functions
+            if function.stack not in stacks
+            or all(step.kind != "Service" for step in self._deps.stacks.preview(function.stack, Program()))
+        )
+
+    def _count_unresolved(self, function: FunctionId, failures: Failures) -> int:
+        """Count the failures since a function's last change. Return 0 if the latest need no action."""
+        summary, now = self._summaries.get(function, _FunctionSummary()), self._deps.clock()
+        latest_runs = () if summary.is_deleted else self._deps.runs.find_all(failures.runs[:_INSPECTED_RUNS])
+        serving = range(summary.revision, sys.maxsize)  # includes revisions that are newer than the survey
+        if not any(run.state == FAILED and may_recur(run.as_json(), serving, now) for run in latest_runs):
+            return 0
+        age = (
+            now - datetime.datetime.fromisoformat(summary.changed_at)
+            if summary.changed_at
+            else FAILURE_WINDOW
+        )
+        age = age if datetime.timedelta() < age < FAILURE_WINDOW else FAILURE_WINDOW
+        recent_failures = (
+            failures if age == FAILURE_WINDOW else self._deps.runs.failures(function, age).get(function)
+        )
+        # Invocations during a process restart are not logged, so each process exit counts as one.
+        return (
+            recent_failures.count + self._process_exits.count(function.name, now - age)
+            if recent_failures
+            else 0
+        )

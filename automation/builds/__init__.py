@@ -1,1 +1,1 @@
-"""Builds: from code to a build context, the queue, what became of them, and their logs."""
+"""Builds: build contexts, the build queue, build history and build logs."""

@@ -12,29 +12,29 @@ from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import Event, FunctionId
 from automation.functions.state import Build, BuildStatus, BuiltImage, FunctionState
-from automation.ports import ByteStream, Objects
+from automation.ports import ByteStream, ObjectStore
 from state_storage.system import REAL, System
 
-# Statuses of builds, as lists and the REST API have them.
+# Build statuses in lists and in the REST API.
 
 PENDING: Final = "pending"
 RUNNING: Final = "running"
 SUCCEEDED: Final = "succeeded"
 FAILED: Final = "failed"
 STATUSES: Final = (PENDING, RUNNING, SUCCEEDED, FAILED)
-"""Statuses of the contract (1.6). A cancelled or superseded build is `failed`, with that as its reason."""
+"""The public build statuses. A cancelled or superseded build is `failed`, with that as its reason."""
 
 ENDED: Final = frozenset({SUCCEEDED, FAILED})
 
-GIVEN_UP: Final = {
+ABORT_MESSAGES: Final = {
     BuildStatus.SUPERSEDED: "superseded by a newer deployment",
     BuildStatus.CANCELLED: "cancelled on request",
 }
 
 
 def status_of(status: BuildStatus) -> str:
-    """Return the contract's status for a build; a queued build is PENDING."""
-    if status in GIVEN_UP:
+    """Return a build's public status. A queued build is PENDING."""
+    if status in ABORT_MESSAGES:
         return FAILED
     return status.value if status.value in STATUSES else PENDING
 
@@ -53,7 +53,7 @@ def status_of(status: BuildStatus) -> str:
 _BUILDS: Final = "builds/"
 INDEX: Final = f"{_BUILDS}index/"
 _STARTED: Final = "started"
-_LATEST: Final = 10**13
+_MAX_TIMESTAMP_MS: Final = 10**13
 """Time from which the keys count down, in milliseconds since 1970: the year 2286."""
 
 
@@ -90,7 +90,7 @@ class Entry:
     scan: dict[str, Any] | None = None
     """Scan of the image, see `scans.Scan.as_json`."""
     reused_image: str | None = None
-    """Earlier image that this one is with other code, so that nothing was built; None: it was built."""
+    """The earlier image whose code layer was replaced instead of building. None after a full build."""
 
     @property
     def function(self) -> FunctionId:
@@ -120,13 +120,13 @@ class Entry:
     @property
     def index_key(self) -> str:
         """Key in the index."""
-        moment = datetime.datetime.fromisoformat(self.requested_at)
-        down = max(0, _LATEST - int(moment.timestamp() * 1000))
+        requested_at = datetime.datetime.fromisoformat(self.requested_at)
+        countdown = max(0, _MAX_TIMESTAMP_MS - int(requested_at.timestamp() * 1000))
         names = (self.third_party_id, self.parser_id, self.build_id, self.job_name)
-        return f"{INDEX}{down:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}"
+        return f"{INDEX}{countdown:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}"
 
 
-class Listed(NamedTuple):
+class IndexedBuild(NamedTuple):
     """A build as listed in the index."""
 
     third_party_id: str
@@ -152,21 +152,21 @@ def builds_of_correlation(correlation_id: str) -> str:
     return _BUILDS + model.correlated_folder(correlation_id)
 
 
-def listed_entries(keys: Iterable[str]) -> Iterable[Listed]:
+def parse_index_keys(keys: Iterable[str]) -> Iterable[IndexedBuild]:
     """Yield the builds of sorted index keys, newest first."""
     for names, group in groupby(
         (key.removeprefix(INDEX) for key in keys), lambda key: key.rpartition("/")[0]
     ):
-        parts = names.split("/")
-        if len(parts) == 5:
-            ends = [word for key in group if (word := key.rpartition("/")[2]) in ENDED]
-            _, third_party, parser, build, job = parts
-            yield Listed(third_party, parser, build, job, ends[0] if ends else None)
+        segments = names.split("/")
+        if len(segments) == 5:
+            final_statuses = [status for key in group if (status := key.rpartition("/")[2]) in ENDED]
+            _, third_party, parser, build, job = segments
+            yield IndexedBuild(third_party, parser, build, job, final_statuses[0] if final_statuses else None)
 
 
 def entry_of(function: FunctionId, build: Build) -> Entry:
     """Return the entry of a build from its function's state."""
-    given_up = GIVEN_UP.get(build.status)
+    abort_message = ABORT_MESSAGES.get(build.status)
     return Entry(
         build_id=build.build_id,
         job_name=build.job_name,
@@ -178,9 +178,9 @@ def entry_of(function: FunctionId, build: Build) -> Entry:
         correlation_id=build.correlation_id,
         requested_at=_utc(build.requested_at),
         ended_at=_utc(build.completed_at) if build.completed_at else None,
-        duration=_seconds(build),
-        reason=build.status.value if given_up else build.reason or None,
-        message=given_up or build.message or None,
+        duration=_duration_seconds(build),
+        reason=build.status.value if abort_message else build.reason or None,
+        message=abort_message or build.message or None,
         exit_code=build.exit_code,
         logs_preview=build.log_tail or None,
         pod_events=list(build.pod_events) or None,
@@ -195,22 +195,22 @@ def latest_entry(state: FunctionState) -> Entry | None:
         return None
     reused = state.reuse.image if state.reuse else None
     entry, deployment = replace(entry_of(state.function, state.build), reused_image=reused), state.deployment
-    own = deployment is not None and deployment.build_id == entry.build_id
-    if deployment is None or not own or entry.status != SUCCEEDED:
+    is_deployed = deployment is not None and deployment.build_id == entry.build_id
+    if deployment is None or not is_deployed or entry.status != SUCCEEDED:
         return entry
     return replace(entry, image_uri=deployment.image)
 
 
-def _seconds(build: Build) -> float | None:
+def _duration_seconds(build: Build) -> float | None:
     """Return the seconds from the Job's start, else from the request, to the build's end."""
     if build.completed_at is None:
         return None
-    began = build.started_at or build.requested_at
-    return round(max(0.0, (build.completed_at - began).total_seconds()), 3)
+    started_at = build.started_at or build.requested_at
+    return round(max(0.0, (build.completed_at - started_at).total_seconds()), 3)
 
 
-def _utc(moment: datetime.datetime) -> str:
-    return moment.astimezone(datetime.UTC).isoformat()
+def _utc(timestamp: datetime.datetime) -> str:
+    return timestamp.astimezone(datetime.UTC).isoformat()
 
 
 def dump_entry(entry: Entry) -> bytes:
@@ -221,9 +221,9 @@ def dump_entry(entry: Entry) -> bytes:
 def load_entry(body: bytes) -> Entry:
     """Return the entry from the JSON of `dump_entry`, without unknown fields. Raises ValueError."""
     data: dict[str, Any] = json.loads(body)
-    known = {field.name for field in fields(Entry)}
+    field_names = {field.name for field in fields(Entry)}
     try:
-        return Entry(**{name: value for name, value in data.items() if name in known})
+        return Entry(**{name: value for name, value in data.items() if name in field_names})
     except TypeError as error:
         raise ValueError(f"invalid build record: {error}") from error
 
@@ -231,53 +231,53 @@ def load_entry(body: bytes) -> Entry:
 # Stores entries and logs of builds in a bucket, whose lifecycle deletes them.
 
 MAX_SCANNED: Final = 20_000
-"""Most index keys read for one list; they cover ten thousand builds."""
-_SAME_ID: Final = 20
-"""Most entries read for one build id."""
+"""Maximum number of index keys read for one list. They cover ten thousand builds."""
+_MAX_ENTRIES_PER_ID: Final = 20
+"""Maximum number of entries read for one build ID."""
 _THREADS: Final = 8
 
 
 class Archive:
     """Archive of builds. Every method but `close` raises DependencyUnavailable."""
 
-    def __init__(self, objects: Objects, system: System = REAL) -> None:
+    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
         self.objects = objects
         self._threads = system.executor(_THREADS, "entries")
 
-    def put(self, *kept: Entry) -> None:
+    def put(self, *entries: Entry) -> None:
         """Store entries and their index keys."""
-        keys = (key for entry in kept for key in (entry.index_key, entry.correlated_key))
+        keys = (key for entry in entries for key in (entry.index_key, entry.correlated_key))
         objects = [(key, b"", "application/octet-stream") for key in keys]
-        self.put_objects(*objects, *((entry.key, dump_entry(entry), "application/json") for entry in kept))
+        self.put_objects(*objects, *((entry.key, dump_entry(entry), "application/json") for entry in entries))
 
     def put_objects(self, *objects: tuple[str, bytes, str]) -> None:
         """Store objects with these keys, contents and types, in parallel because an event waits for them."""
-        for _ in self._threads.map(lambda one: self.objects.put(*one), objects):
+        for _ in self._threads.map(lambda item: self.objects.put(*item), objects):
             pass  # raises the first error, after all writes were submitted
 
     def find(self, build_id: str) -> Entry | None:
         """Return the latest build with an id; None if there is none."""
-        keys = islice(self.objects.keys(entries_folder(build_id)), _SAME_ID)
+        keys = islice(self.objects.keys(entries_folder(build_id)), _MAX_ENTRIES_PER_ID)
         return max(self._load(keys), key=lambda entry: entry.requested_at, default=None)
 
     def correlated(self, correlation_id: str) -> list[Entry]:
         """Return the builds with a correlation id, newest first."""
         folder = builds_of_correlation(correlation_id)
         names = (key.split("/")[-2:] for key in islice(self.objects.keys(folder), MAX_SCANNED))
-        found = self._load(entry_key(*name) for name in names)
-        return sorted(found, key=lambda entry: entry.requested_at, reverse=True)
+        entries = self._load(entry_key(*name) for name in names)
+        return sorted(entries, key=lambda entry: entry.requested_at, reverse=True)
 
     def reload(self, entry: Entry) -> Entry | None:
         """Return the present entry of a build; None if there is none."""
         return next(iter(self._load([entry.key])), None)
 
-    def load(self, builds: Iterable[Listed]) -> list[Entry]:
+    def load(self, builds: Iterable[IndexedBuild]) -> list[Entry]:
         """Return the entries of listed builds, without deleted ones."""
         return self._load(entry_key(build.build_id, build.job_name) for build in builds)
 
-    def index(self) -> Iterator[Listed]:
+    def index(self) -> Iterator[IndexedBuild]:
         """Yield builds from the first MAX_SCANNED index keys, newest first."""
-        yield from listed_entries(islice(self.objects.keys(INDEX), MAX_SCANNED))
+        yield from parse_index_keys(islice(self.objects.keys(INDEX), MAX_SCANNED))
 
     def put_log(self, entry: Entry, body: bytes) -> None:
         """Store a build's log, and replace an earlier one."""
@@ -297,30 +297,30 @@ class Archive:
         return [load_entry(body) for body in self._threads.map(self.objects.get, keys) if body]
 
 
-# Remembers the images of a third party's builds, so that other functions of it are made of them.
+# Records the images that a tenant has built, so that its other functions can reuse them.
 #
-# Two functions with equal packages differ in their code only. An image counts for the third party alone that
-# built it: scripts of packages may have changed more in it than its Dockerfile says.
+# Two functions with the same dependencies differ only in their code. An image is reused only within the
+# tenant that built it, because install scripts may have changed more than the Dockerfile shows.
 
-_FOLDER: Final = "builds/images"
+_IMAGES_FOLDER: Final = "builds/images"
 _LOG: Final = logging.getLogger(__name__)
 
 
 class BuiltImages:
-    """An UpdateObserver. Thread-safe; without an answer of the bucket there is no image."""
+    """A thread-safe UpdateObserver. If the bucket is unavailable, no image is found."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: ObjectStore) -> None:
         self._objects = objects
 
     def find(self, third_party_id: str, below_code: str) -> BuiltImage | None:
-        """Return the latest image of a third party that has this below its code."""
+        """Return a tenant's latest image whose layers below the code have this hash."""
         try:
             body = self._objects.get(_key(third_party_id, below_code))
             if body is None:
                 return None
-            found = json.loads(body)
-            began_at = datetime.datetime.fromisoformat(found["began_at"])
-            return BuiltImage(below_code=below_code, began_at=began_at, image=found["image"])
+            record = json.loads(body)
+            began_at = datetime.datetime.fromisoformat(record["began_at"])
+            return BuiltImage(below_code=below_code, began_at=began_at, image=record["image"])
         except (PlatformError, ValueError, KeyError) as error:
             _LOG.warning("failed to look up earlier images", extra={"kl_error": str(error)})
             return None
@@ -341,4 +341,4 @@ class BuiltImages:
 
 
 def _key(third_party_id: str, below_code: str) -> str:
-    return f"{_FOLDER}/{third_party_id}/{below_code}.json"
+    return f"{_IMAGES_FOLDER}/{third_party_id}/{below_code}.json"

@@ -1,4 +1,4 @@
-"""The history of builds: recorded as they begin and end, in the archive and as spans, and queried."""
+"""Records builds in the archive and as trace spans, and queries the build history."""
 
 import contextlib
 import datetime
@@ -9,15 +9,15 @@ from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
 from automation.builds import archive
-from automation.builds.archive import Archive, Entry, Listed
+from automation.builds.archive import Archive, Entry, IndexedBuild
 from automation.builds.logs import (
     LOG_SECONDS,
     MAX_FOLLOWERS,
     MAX_LOG_BYTES,
     Log,
+    LogChunk,
     LogFollower,
     OpenLogs,
-    Piece,
     read_tail,
 )
 from automation.errors import PlatformError
@@ -63,75 +63,79 @@ class BuildRecorder:
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
-        build = _ending(old, new)
+        build = _ended_build(old, new)
         if build:
-            with _tried("log", build):
-                self._keep_log(archive.entry_of(old.function, build), old)
+            with _log_storage_errors("log", build):
+                self._archive_log(archive.entry_of(old.function, build), old)
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver."""
         build = new.build or old.build
         if build:
-            with _tried("entry", build):
+            with _log_storage_errors("entry", build):
                 self._archive.put(*self._entries(old, new, event))
         if new.build and new.reuse and new.reuse.by_service and new.build != old.build:
-            with _tried("log", new.build):  # there is no pod whose log could be read
-                self._archive.put_log(archive.entry_of(new.function, new.build), _told(new))
+            with _log_storage_errors("log", new.build):  # there is no pod log to read
+                self._archive.put_log(archive.entry_of(new.function, new.build), _reuse_log(new))
 
     def _entries(self, old: FunctionState, new: FunctionState, event: Event | None) -> Iterator[Entry]:
         """Yield the entries of a build that the change has ended early, and of the current build."""
-        ending = _ending(old, new)
-        if ending and not _same(ending, new.build):
-            ended = replace(ending, completed_at=self._clock())
-            yield _given_up(old.function, ended, deleted=new.build is None)
+        ended_build = _ended_build(old, new)
+        if ended_build and not _is_same_build(ended_build, new.build):
+            completed = replace(ended_build, completed_at=self._clock())
+            yield _aborted_entry(old.function, completed, deleted=new.build is None)
         entry = archive.latest_entry(new)
-        if entry and (old.build != new.build or not self._has(entry)):
-            yield _measured(entry, event)
+        if entry and (old.build != new.build or not self._is_archived(entry)):
+            yield _with_measurements(entry, event)
 
-    def _has(self, entry: Entry) -> bool:
+    def _is_archived(self, entry: Entry) -> bool:
         """Return whether the archive has the entry already, from an event handled before."""
-        kept = self._archive.find(entry.build_id)
-        return bool(kept and kept.job_name == entry.job_name and kept.status == entry.status)
+        stored = self._archive.find(entry.build_id)
+        return bool(stored and stored.job_name == entry.job_name and stored.status == entry.status)
 
-    def _keep_log(self, entry: Entry, state: FunctionState) -> None:
-        found = self._live.open(entry.job_name, follow=False)
-        # A Job that only replaces code may end before its node has told of its begin, and has no log yet.
+    def _archive_log(self, entry: Entry, state: FunctionState) -> None:
+        live_log = self._live.open_runs(entry.job_name, follow=False)
+        # A Job that only replaces code may end before its node reports its start, and has no log yet.
         log = (
-            read_tail(found.stream, MAX_LOG_BYTES, seconds=LOG_SECONDS, system=self._system).body()
-            if found
+            read_tail(live_log.stream, MAX_LOG_BYTES, seconds=LOG_SECONDS, system=self._system).body()
+            if live_log
             else b""
         )
-        if found or state.reuse:
-            self._archive.put_log(entry, log or _told(state))
+        if live_log or state.reuse:
+            self._archive.put_log(entry, log or _reuse_log(state))
 
 
 @contextlib.contextmanager
-def _tried(what: str, build: Build) -> Iterator[None]:
+def _log_storage_errors(kind: str, build: Build) -> Iterator[None]:
     try:
         yield
     except (PlatformError, ValueError) as error:
-        extra = {"kl_what": what, "kl_job": build.job_name, "kl_error": str(error)}
+        extra = {"kl_what": kind, "kl_job": build.job_name, "kl_error": str(error)}
         _LOG.warning("failed to store build history", extra=extra)
 
 
-def _told(state: FunctionState) -> bytes:
-    """Return what the log of a build says that reuses an image; nothing for others."""
+def _reuse_log(state: FunctionState) -> bytes:
+    """Return the log of a build that reuses an image. It is empty for other builds."""
     if state.reuse is None:
         return b""
-    compiled = state.built is not None and state.built.below_code.startswith(image_layers.COMPILED)
-    return f"{image_layers.told(state.reuse.image, compiled=compiled)}\n".encode()
+    compiled = state.built is not None and state.built.below_code.startswith(
+        image_layers.COMPILED_HASH_PREFIX
+    )
+    return f"{image_layers.reuse_message(state.reuse.image, compiled=compiled)}\n".encode()
 
 
-def _ending(old: FunctionState, new: FunctionState) -> Build | None:
+def _ended_build(old: FunctionState, new: FunctionState) -> Build | None:
     """Return the build that the change has ended, if any."""
     build = old.build
     if build is None or archive.status_of(build.status) in archive.ENDED:
         return None
-    over = not _same(build, new.build) or (new.build and archive.status_of(new.build.status) in archive.ENDED)
-    return build if over else None
+    has_ended = not _is_same_build(build, new.build) or (
+        new.build and archive.status_of(new.build.status) in archive.ENDED
+    )
+    return build if has_ended else None
 
 
-def _measured(entry: Entry, event: Event | None) -> Entry:
+def _with_measurements(entry: Entry, event: Event | None) -> Entry:
     """Return the entry with the duration and the number of cached commands from the monitor's event."""
     if not entry.ended or not isinstance(event, BuildComplete | BuildFailed):
         return entry
@@ -140,11 +144,11 @@ def _measured(entry: Entry, event: Event | None) -> Entry:
     return replace(entry, cache_hits=event.cache_hits) if isinstance(event, BuildComplete) else entry
 
 
-def _same(build: Build, other: Build | None) -> bool:
+def _is_same_build(build: Build, other: Build | None) -> bool:
     return other is not None and other.job_name == build.job_name
 
 
-def _given_up(function: FunctionId, build: Build, *, deleted: bool) -> Entry:
+def _aborted_entry(function: FunctionId, build: Build, *, deleted: bool) -> Entry:
     """Return the entry of a build that is no longer in its function's record."""
     reason, message = (
         ("deleted", "the function was deleted") if deleted else ("superseded", "superseded by another build")
@@ -159,7 +163,7 @@ def _given_up(function: FunctionId, build: Build, *, deleted: bool) -> Entry:
 # Kubernetes, in whole seconds by the node's clock, so they are adjusted to keep the steps from overlapping. A
 # step is recorded if its start and end are known.
 
-_MESSAGE_CHARACTERS: Final = 256
+_MAX_MESSAGE_CHARACTERS: Final = 256
 
 
 class Step(NamedTuple):
@@ -174,46 +178,46 @@ def record_spans(
     tracer: Tracer, before: FunctionState, after: FunctionState, event: Event | None, now: datetime.datetime
 ) -> None:
     """Record the spans of the build that this change has ended, if any."""
-    begun = before.build
-    if begun is None or not begun.is_live or not begun.traceparent:
+    previous = before.build
+    if previous is None or not previous.is_live or not previous.traceparent:
         return
-    build = after.build if after.build and after.build.job_name == begun.job_name else None
+    build = after.build if after.build and after.build.job_name == previous.job_name else None
     if build and build.is_live:
         return
     status = build.status if build else BuildStatus.SUPERSEDED if after.build else "deleted"
-    place = tracer.past(
+    traceparent = tracer.record_span(
         "build",
-        parent=begun.traceparent,
-        began=_since(begun),
+        parent=previous.traceparent,
+        began=_recorded_at(previous),
         ended=now,
         attributes={
             "lambda.function": str(before.function),
-            "build.job_name": begun.job_name,
+            "build.job_name": previous.job_name,
             "build.status": status,
             **({"error.type": build.reason} if build and build.reason else {}),
         },
-        failure=build.message[:_MESSAGE_CHARACTERS] if build and status is BuildStatus.FAILED else "",
+        failure=build.message[:_MAX_MESSAGE_CHARACTERS] if build and status is BuildStatus.FAILED else "",
     )
-    for step in build_steps(begun, event, now) if place else ():
-        tracer.past(step.name, parent=place, began=step.began, ended=step.ended)
+    for step in build_steps(previous, event, now) if traceparent else ():
+        tracer.record_span(step.name, parent=traceparent, began=step.began, ended=step.ended)
 
 
 def build_steps(build: Build, event: Event | None, now: datetime.datetime) -> Iterator[Step]:
     """Yield the steps whose start and end are known; `event` is the one that ended the build."""
-    at = _since(build)
+    step_start = _recorded_at(build)
     if build.queued_at:
-        begun = build.started_at or now
-        yield Step("wait for build slot", at, begun)
-        at = begun
-    if ran := _ran(event):
-        ended = min(max(at, ran[1]), now)
-        began = min(max(at, ran[0]), ended)
-        yield Step("wait for pod", at, began)
+        admitted_at = build.started_at or now
+        yield Step("wait for build slot", step_start, admitted_at)
+        step_start = admitted_at
+    if interval := _executor_interval(event):
+        ended = min(max(step_start, interval[1]), now)
+        began = min(max(step_start, interval[0]), ended)
+        yield Step("wait for pod", step_start, began)
         yield Step("run kaniko", began, ended)
         yield Step("report", ended, now)
 
 
-def _ran(event: Event | None) -> tuple[datetime.datetime, datetime.datetime] | None:
+def _executor_interval(event: Event | None) -> tuple[datetime.datetime, datetime.datetime] | None:
     """Return the start and end of the executor's container from the monitor's event; None if not given."""
     if not isinstance(event, BuildComplete | BuildFailed) or event.duration_seconds is None:
         return None
@@ -223,7 +227,7 @@ def _ran(event: Event | None) -> tuple[datetime.datetime, datetime.datetime] | N
     return event.meta.time - datetime.timedelta(seconds=event.duration_seconds), event.meta.time
 
 
-def _since(build: Build) -> datetime.datetime:
+def _recorded_at(build: Build) -> datetime.datetime:
     """Return the time when the build was recorded; `queued_at` may be from the build that it replaced."""
     if build.queued_at:
         return max(build.queued_at, build.requested_at)
@@ -238,15 +242,15 @@ def _since(build: Build) -> datetime.datetime:
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
 PREVIEW_BYTES: Final = 4096
-"""Most bytes from the end of a log that are returned with a build."""
+"""Maximum number of bytes from the end of a log that are returned with a build."""
 PREVIEW_SECONDS: Final = 5.0
 
-_BATCH: Final = 50
+_BATCH_SIZE: Final = 50
 
 
 @dataclass(frozen=True, kw_only=True)
 class Query:
-    """Selects builds; an empty text stands for any."""
+    """Selects builds. An empty string matches any value."""
 
     third_party_id: str = ""
     parser_id: str = ""
@@ -256,7 +260,7 @@ class Query:
     limit: int = DEFAULT_LIMIT
 
 
-class Builds:
+class BuildQueries:
     """Reads builds and their logs; `state_of` returns a function's record.
 
     Coroutines are for one event loop, and raise Saturated if too many wait. All raise DependencyUnavailable.
@@ -290,15 +294,15 @@ class Builds:
         """Return a function's last build."""
         return await self._readers.run(lambda: self._state_of(function).build)
 
-    def log(self, entry: Entry, *, after: int = 0) -> Log[Piece]:
+    def log(self, entry: Entry, *, after: int = 0) -> Log[LogChunk]:
         """Return a build's log, from the line after number `after`. Raises Saturated."""
 
-        def look() -> Entry | None:
-            kept = self._archive.reload(entry)  # by its Job, because ids may repeat
-            return self._present(kept) if kept else None
+        def reload_entry() -> Entry | None:
+            stored = self._archive.reload(entry)  # by its Job, because ids may repeat
+            return self._refresh(stored) if stored else None
 
-        return self._logs.open(
-            LogFollower(entry, self._archive, self._live, look, after=after, system=self._system)
+        return self._logs.open_runs(
+            LogFollower(entry, self._archive, self._live, reload_entry, after=after, system=self._system)
         )
 
     def close(self) -> None:
@@ -307,24 +311,24 @@ class Builds:
         self._readers.close()
 
     def _find(self, build_id: str, *, preview: bool) -> Entry | None:
-        kept = self._archive.find(build_id)
-        found = self._present(kept) if kept else None
-        if found and preview and not found.logs_preview:
+        stored = self._archive.find(build_id)
+        entry = self._refresh(stored) if stored else None
+        if entry and preview and not entry.logs_preview:
             with contextlib.suppress(PlatformError):
-                return replace(found, logs_preview=self._end_of_log(found) or None)
-        return found
+                return replace(entry, logs_preview=self._read_log_tail(entry) or None)
+        return entry
 
     def _matching(self, query: Query) -> Iterator[Entry]:
         if query.correlation_id:
-            found = map(self._present, self._archive.correlated(query.correlation_id))
-            yield from (build for build in found if _may_match(build, query))
+            entries = map(self._refresh, self._archive.correlated(query.correlation_id))
+            yield from (build for build in entries if _may_match(build, query))
             return
-        wanted = (build for build in self._archive.index() if _may_match(build, query))
-        while batch := list(islice(wanted, min(query.limit, _BATCH))):
-            present = map(self._present, self._archive.load(batch))
-            yield from (build for build in present if query.status in ("", build.status))
+        candidates = (build for build in self._archive.index() if _may_match(build, query))
+        while batch := list(islice(candidates, min(query.limit, _BATCH_SIZE))):
+            refreshed = map(self._refresh, self._archive.load(batch))
+            yield from (build for build in refreshed if query.status in ("", build.status))
 
-    def _present(self, entry: Entry) -> Entry:
+    def _refresh(self, entry: Entry) -> Entry:
         """Return the entry; if the build has not ended, update it from the function's record."""
         if entry.ended:
             return entry
@@ -335,16 +339,16 @@ class Builds:
             entry, status=archive.FAILED, reason="superseded", message="superseded by another build"
         )
 
-    def _end_of_log(self, entry: Entry) -> str:
-        kept = self._archive.open_log(entry)
-        live = None if kept else self._live.open(entry.job_name, follow=False)
-        stream = kept or (live.stream if live else None)
+    def _read_log_tail(self, entry: Entry) -> str:
+        archived = self._archive.open_log(entry)
+        live = None if archived else self._live.open_runs(entry.job_name, follow=False)
+        stream = archived or (live.stream if live else None)
         if stream is None:
             return ""
         return read_tail(stream, PREVIEW_BYTES, seconds=PREVIEW_SECONDS, system=self._system).text()
 
 
-def _may_match(build: Listed | Entry, query: Query) -> bool:
+def _may_match(build: IndexedBuild | Entry, query: Query) -> bool:
     """Return whether the build may match by its index keys; without an end there, any status may."""
     return (
         query.third_party_id in ("", build.third_party_id)

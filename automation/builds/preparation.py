@@ -1,4 +1,4 @@
-"""From an event to a build context: where its code is, its language's version, and what goes into it."""
+"""Prepares a build from an event: finds the code, selects the runtime and creates the context."""
 
 import contextlib
 import hashlib
@@ -18,7 +18,7 @@ from automation.builds import kept_code
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
 from automation.functions.state import Build, CodeRequest, PreparedBuild
-from automation.ports import OPEN, Destination, Source, SourceStore, free_tag
+from automation.ports import NULL_REGISTRY, ImageRegistry, ObjectLocation, SourceStore, free_tag
 from automation.settings import AutomationSettings
 from automation.source import (
     archives,
@@ -29,143 +29,176 @@ from automation.source import (
     monorepos,
     python,
 )
-from automation.source.code import Code, held
-from automation.source.handler_files import package_of, text_of
-from automation.source.image_layers import COMPILED
-from automation.source.languages import GO, LANGUAGES, NODEJS, PYTHON, Detected, Language
+from automation.source.code import Code, in_memory
+from automation.source.handler_files import read_package_json, read_text
+from automation.source.image_layers import COMPILED_HASH_PREFIX
+from automation.source.languages import GO, LANGUAGES, NODEJS, PYTHON, DetectedHandler, Language
 from components import naming
 
-# Where the code of a build is looked for.
+# Locates the code of a build.
 
-_SHOWN: Final = 200
+_MAX_SHOWN_CHARACTERS: Final = 200
 
 
-def found_code(places: list[Source], store: SourceStore) -> tuple[Source, Code]:
-    """Return the first of these places that has code, and the code. Raises PlatformError."""
-    *earlier, last = places
-    for place in earlier:
+def find_code(locations: list[ObjectLocation], store: SourceStore) -> tuple[ObjectLocation, Code]:
+    """Return the first location that has code, and the code. Raises PlatformError."""
+    *earlier, last = locations
+    for location in earlier:
         with contextlib.suppress(SourceNotFound):
-            return place, store.read(place)
-    return last, store.read(last)
+            return location, store.load(location)
+    return last, store.load(last)
 
 
-def places_of(event: BuildRequest, settings: AutomationSettings) -> list[Source]:
-    """Return where the event's code may be, in the order in which it is looked for. Raises InvalidEvent."""
+def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[ObjectLocation]:
+    """Return the possible locations of the event's code, in search order. Raises InvalidEvent."""
     bucket = event.source_bucket or settings.source_bucket
-    place = settings.build.source_place or naming.SHARED
+    policy = settings.build.source_place or naming.SHARED
     ids = event.function.third_party_id, event.function.parser_id
-    own, shared = naming.own_source_prefix(*ids), naming.source_prefix(event.function.parser_id)
+    own_prefix, shared_prefix = naming.own_source_prefix(*ids), naming.source_prefix(event.function.parser_id)
     if event.source_prefix:
         is_upload = bucket == settings.context_bucket
-        allowed = (own, naming.context_folder(*ids)) if is_upload else (own,)
-        if place == naming.OWN and not f"{event.source_prefix}/".startswith(allowed):
+        allowed = (own_prefix, naming.context_folder(*ids)) if is_upload else (own_prefix,)
+        if policy == naming.OWN and not f"{event.source_prefix}/".startswith(allowed):
             raise InvalidEvent(
-                f"source location {event.source_prefix[:_SHOWN]!r} is not allowed; allowed: {own} and "
+                f"source location {event.source_prefix[:_MAX_SHOWN_CHARACTERS]!r} is not allowed; allowed: {own_prefix} and "
                 "uploads for this function; move the code there"
             )
-        return [Source(bucket=bucket, key=event.source_prefix)]
-    keys = {naming.SHARED: [shared], naming.OWN_FIRST: [own, shared], naming.OWN: [own]}
-    return [Source(bucket=bucket, key=key) for key in keys[place]]
+        return [ObjectLocation(bucket=bucket, key=event.source_prefix)]
+    keys = {
+        naming.SHARED: [shared_prefix],
+        naming.OWN_FIRST: [own_prefix, shared_prefix],
+        naming.OWN: [own_prefix],
+    }
+    return [ObjectLocation(bucket=bucket, key=key) for key in keys[policy]]
 
 
-# Finds the version of its language that a project's own files name.
+# Reads the language version that a project's own files require.
 #
-# They are the files that version managers and package managers write and read. Each of them has to accept the
-# version that is chosen. What is not understood is left to the tools, which read their own files in the
-# build.
+# These are the files of version managers and package managers. The selected version must satisfy all of them.
+# Constraints that cannot be parsed are left to the tools, which read their own files during the build.
 
-_PLAIN: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
+_SINGLE_VERSION: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
 """One version, as version managers write it."""
-_SETUP: Final = re.compile(r"""\bpython_requires\s*=\s*["']?([^"'\n#]+)""")
-_LONG_TERM: Final = {
+_PYTHON_REQUIRES: Final = re.compile(r"""\bpython_requires\s*=\s*["']?([^"'\n#]+)""")
+_NODE_LTS_VERSIONS: Final = {
     **{"lts/fermium": "14", "lts/gallium": "16", "lts/hydrogen": "18"},
     **{"lts/iron": "20", "lts/jod": "22", "lts/krypton": "24"},
 }
 """Names of Node.js' long-term versions in .nvmrc."""
-_SPACE: Final = re.compile(r"([<>=~^]) +")
+_SPACE_AFTER_OPERATOR: Final = re.compile(r"([<>=~^]) +")
 _RELEASES: Final = range(60)
-"""Numbers of releases below a version: none has had more."""
+"""The minor and patch numbers to try. No version has had more releases."""
 
 
-class Wanted(NamedTuple):
-    """What a file says of the version."""
+class VersionConstraint(NamedTuple):
+    """A file's constraint on the language version."""
 
     file: str
     text: str
     accepts: Callable[[str], bool]
-    """Whether a release of this version, such as 3.13, will do."""
+    """Whether any release of a version, such as 3.13, satisfies the constraint."""
 
 
-def wanted(code: Mapping[str, bytes], language: Language, entry: str) -> list[Wanted]:
-    """Return what the files beside the entry file say, or else those of the nearest folder above it."""
-    read = {PYTHON.name: _python, NODEJS.name: _nodejs}.get(language.name)
+def version_constraints(code: Mapping[str, bytes], language: Language, entry: str) -> list[VersionConstraint]:
+    """Return the constraints in the entry file's folder, or else in the nearest parent folder."""
+    read = {PYTHON.name: _python_declarations, NODEJS.name: _nodejs_declarations}.get(language.name)
     if read is None:
         return []  # Go's own files are read by `go`
     for folder in PurePosixPath(entry).parents:
-        said = [(name, text, test(text)) for name, text, test in read(code, folder) if text]
-        if found := [Wanted(str(folder / name), text, accepts) for name, text, accepts in said if accepts]:
-            return found
+        declarations = [(name, text, parse(text)) for name, text, parse in read(code, folder) if text]
+        if constraints := [
+            VersionConstraint(str(folder / name), text, accepts)
+            for name, text, accepts in declarations
+            if accepts
+        ]:
+            return constraints
     return []
 
 
-def nearest(offered: Sequence[str], usual: str, said: Sequence[Wanted]) -> str | None:
-    """Return the version nearest to the usual one that all files accept; None if there is none.
+def nearest_version(
+    offered: Sequence[str], preferred: str, constraints: Sequence[VersionConstraint]
+) -> str | None:
+    """Return the version nearest to `preferred` that satisfies all constraints, or None.
 
-    A file that only accepts versions from before the offered ones gets the oldest newer one.
+    A constraint that accepts only versions older than those offered gets the oldest offered version.
     """
-    old = unsupported(offered, said)
-    fits = [version for version in offered if all(one.accepts(version) or one in old for one in said)]
+    outdated = outdated_constraints(offered, constraints)
+    compatible = [
+        version
+        for version in offered
+        if all(constraint.accepts(version) or constraint in outdated for constraint in constraints)
+    ]
     newer = [
         version
-        for version in fits
-        if old or language_versions.order(version) >= language_versions.order(usual)
+        for version in compatible
+        if outdated or language_versions.version_key(version) >= language_versions.version_key(preferred)
     ]
-    return next(iter(newer or reversed(fits)), None)
+    return next(iter(newer or reversed(compatible)), None)
 
 
-def unsupported(offered: Sequence[str], said: Sequence[Wanted]) -> list[Wanted]:
-    """Return what files say that accept only versions from before the offered ones."""
+def outdated_constraints(
+    offered: Sequence[str], constraints: Sequence[VersionConstraint]
+) -> list[VersionConstraint]:
+    """Return the constraints that accept only versions older than those offered."""
     family, _, number = f".{offered[0]}".rpartition(".")
-    before = [f"{family}.{each}".lstrip(".") for each in range(int(number))]
-    return [one for one in said if any(map(one.accepts, before)) and not any(map(one.accepts, offered))]
+    older_versions = [f"{family}.{release}".lstrip(".") for release in range(int(number))]
+    return [
+        constraint
+        for constraint in constraints
+        if any(map(constraint.accepts, older_versions)) and not any(map(constraint.accepts, offered))
+    ]
 
 
-_Said = Iterable[tuple[str, str, Callable[[str], Callable[[str], bool] | None]]]
-"""File, text and the function that makes a test of it."""
+_VersionDeclarations = Iterable[tuple[str, str, Callable[[str], Callable[[str], bool] | None]]]
+"""File name, constraint text, and the function that parses the text into a predicate."""
 
 
-def _python(code: Mapping[str, bytes], folder: PurePosixPath) -> _Said:
-    project, pipfile = (_toml(code, folder / name) for name in ("pyproject.toml", "Pipfile"))
-    pinned = _at(pipfile, "requires", "python_full_version") or _at(pipfile, "requires", "python_version")
+def _python_declarations(code: Mapping[str, bytes], folder: PurePosixPath) -> _VersionDeclarations:
+    project, pipfile = (_parse_toml(code, folder / name) for name in ("pyproject.toml", "Pipfile"))
+    pinned = _string_at(pipfile, "requires", "python_full_version") or _string_at(
+        pipfile, "requires", "python_version"
+    )
     return (
-        *_managers(code, folder, PYTHON),
-        ("pyproject.toml", _at(project, "project", "requires-python"), _specifiers),
-        ("pyproject.toml", _at(project, "tool", "poetry", "dependencies", "python"), _range),
-        ("Pipfile", pinned, _one),
-        *((name, _setup(code, folder / name), _specifiers) for name in ("setup.cfg", "setup.py")),
+        *_version_manager_declarations(code, folder, PYTHON),
+        ("pyproject.toml", _string_at(project, "project", "requires-python"), _parse_specifiers),
+        ("pyproject.toml", _string_at(project, "tool", "poetry", "dependencies", "python"), _parse_range),
+        ("Pipfile", pinned, _parse_single_version),
+        *(
+            (name, _python_requires(code, folder / name), _parse_specifiers)
+            for name in ("setup.cfg", "setup.py")
+        ),
     )
 
 
-def _nodejs(code: Mapping[str, bytes], folder: PurePosixPath) -> _Said:
-    package = package_of(code, str(folder / "package.json"))
-    return *_managers(code, folder, NODEJS), ("package.json", _at(package, "engines", "node"), _range)
+def _nodejs_declarations(code: Mapping[str, bytes], folder: PurePosixPath) -> _VersionDeclarations:
+    package = read_package_json(code, str(folder / "package.json"))
+    return *_version_manager_declarations(code, folder, NODEJS), (
+        "package.json",
+        _string_at(package, "engines", "node"),
+        _parse_range,
+    )
 
 
-def _managers(code: Mapping[str, bytes], folder: PurePosixPath, language: Language) -> _Said:
-    return [(name, _line(code, folder / name), _one) for name in language_versions.MANAGERS[language.name]]
+def _version_manager_declarations(
+    code: Mapping[str, bytes], folder: PurePosixPath, language: Language
+) -> _VersionDeclarations:
+    return [
+        (name, _first_line(code, folder / name), _parse_single_version)
+        for name in language_versions.VERSION_FILES[language.name]
+    ]
 
 
-def _one(text: str) -> Callable[[str], bool] | None:
-    """Return the test for one version, of which only the part counts that images differ in."""
-    match = _PLAIN.fullmatch(_LONG_TERM.get(text, text))
+def _parse_single_version(text: str) -> Callable[[str], bool] | None:
+    """Return a predicate for one version. Only the components in which images differ are compared."""
+    match = _SINGLE_VERSION.fullmatch(_NODE_LTS_VERSIONS.get(text, text))
     if match is None:
         return None
-    named = f"{match[1]}."
-    return lambda version: named.startswith(f"{version}.") or f"{version}.".startswith(named)
+    prefix = f"{match[1]}."
+    return lambda version: prefix.startswith(f"{version}.") or f"{version}.".startswith(prefix)
 
 
-def _specifiers(text: str) -> Callable[[str], bool] | None:
-    """Return the test for Python's version specifiers."""
+def _parse_specifiers(text: str) -> Callable[[str], bool] | None:
+    """Return a predicate for Python version specifiers."""
     try:
         allowed = SpecifierSet(text)
     except InvalidSpecifier:
@@ -173,110 +206,120 @@ def _specifiers(text: str) -> Callable[[str], bool] | None:
     return lambda version: any(allowed.contains(f"{version}.{patch}") for patch in _RELEASES)
 
 
-def _range(text: str) -> Callable[[str], bool] | None:
-    """Return the test for ranges as npm and Poetry have them; Poetry separates with commas."""
-    if one := _one(text):
-        return one
+def _parse_range(text: str) -> Callable[[str], bool] | None:
+    """Return a predicate for an npm or Poetry range. Poetry separates with commas."""
+    if single := _parse_single_version(text):
+        return single
     try:
-        allowed = NpmSpec(_SPACE.sub(r"\1", text.replace(",", " ")))
+        allowed = NpmSpec(_SPACE_AFTER_OPERATOR.sub(r"\1", text.replace(",", " ")))
     except ValueError:
         return None
 
     def accepts(version: str) -> bool:
         major, _, minor = version.partition(".")
-        releases = [(minor, patch) for patch in _RELEASES] if minor else [(each, 99) for each in _RELEASES]
-        return any(Version(f"{major}.{each}.{patch}") in allowed for each, patch in releases)
+        releases = (
+            [(minor, patch) for patch in _RELEASES] if minor else [(number, 99) for number in _RELEASES]
+        )
+        return any(Version(f"{major}.{number}.{patch}") in allowed for number, patch in releases)
 
     return accepts
 
 
-def _setup(code: Mapping[str, bytes], path: PurePosixPath) -> str:
-    found = _SETUP.search(code.get(str(path), b"").decode("utf-8", "replace"))
-    return found[1].strip() if found else ""
+def _python_requires(code: Mapping[str, bytes], path: PurePosixPath) -> str:
+    match = _PYTHON_REQUIRES.search(code.get(str(path), b"").decode("utf-8", "replace"))
+    return match[1].strip() if match else ""
 
 
-def _line(code: Mapping[str, bytes], path: PurePosixPath) -> str:
-    """Return the first line of a file that is no comment."""
-    lines = (line.partition("#")[0].strip() for line in text_of(code, str(path)).splitlines())
+def _first_line(code: Mapping[str, bytes], path: PurePosixPath) -> str:
+    """Return the first line of a file that is not a comment."""
+    lines = (line.partition("#")[0].strip() for line in read_text(code, str(path)).splitlines())
     return next(filter(None, lines), "")
 
 
-def _toml(code: Mapping[str, bytes], path: PurePosixPath) -> dict[str, Any]:
+def _parse_toml(code: Mapping[str, bytes], path: PurePosixPath) -> dict[str, Any]:
     try:
-        return tomllib.loads(text_of(code, str(path)))
+        return tomllib.loads(read_text(code, str(path)))
     except tomllib.TOMLDecodeError:
-        return {}  # is reported by `source.python`, if the file counts there
+        return {}  # `source.python` reports the error if the build uses this file
 
 
-def _at(document: Any, *keys: str) -> str:
-    """Return the text at a place of a document; empty if there is none."""
+def _string_at(document: Any, *keys: str) -> str:
+    """Return the string at a key path of a document, or an empty string."""
     for key in keys:
         document = document.get(key) if isinstance(document, dict) else None
     return document if isinstance(document, str) else ""
 
 
-# Chooses the version of its language that a function is built on, where no event names one.
+# Selects a function's language version if the event does not name one.
 #
-# That is the version that the function has, or else the environment's, if the project's own files accept it.
-# If they do not, it is the nearest one that they accept; but a function that was built against its files
-# keeps its version until they say something else. Files that ask for a version that is not supported any more
-# get the oldest newer one, and the answer says so.
+# The default is the function's current version, or else the environment's. If the project's files do not
+# accept it, the nearest accepted version is used. However, a function that was already built with a
+# conflicting version keeps it until the files change. Files that require an unsupported version get the
+# oldest newer one, and the reply says so.
 
 
-class Chosen(NamedTuple):
+class RuntimeChoice(NamedTuple):
     """The version that a function is built on."""
 
     runtime: str | None
-    """None: the stack's image as it is, or what Go's own files say."""
+    """None means the stack's image, or the version in Go's own files."""
     asked: str = ""
-    """Version that the files ask for and that is not supported any more, with the file's name."""
+    """The unsupported version that the files require, with the file's name."""
 
 
 def choose_runtime(
     code: Mapping[str, bytes],
-    detected: Detected,
+    detected: DetectedHandler,
     last: Build | None,
     settings: AutomationSettings,
-    said_before: Callable[[Build, Detected], list[Wanted]],
-) -> Chosen:
+    previous_constraints: Callable[[Build, DetectedHandler], list[VersionConstraint]],
+) -> RuntimeChoice:
     """Return the version to build on.
 
-    `last` is the function's last build, and `said_before` returns what its files said. Raises PlatformError.
+    `last` is the function's last build, and `previous_constraints` returns the constraints in its files.
+    Raises PlatformError.
     """
     language = detected.language
     image = settings.stack_image(language)
-    present = _version(language, language_versions.tag_version(image))
-    if language is GO or (image and not present):
-        return Chosen(None)
-    had = last.runtime.removeprefix(language.name) if last and last.runtime.startswith(language.name) else ""
-    earlier = language_versions.EARLIER if last else language_versions.DEFAULTS
-    usual = had or present or earlier[language.name]
-    said = wanted(code, language, detected.entry)
-    offered = sorted({*language.versions, *filter(None, [present])}, key=language_versions.order)
-    asked = " and ".join(f"version {one.text} in {one.file}" for one in unsupported(offered, said))
-    if all(one.accepts(usual) for one in said) or (
-        last and _texts(said) == _texts(said_before(last, detected))
+    stack_version = _known_version(language, language_versions.tag_version(image))
+    if language is GO or (image and not stack_version):
+        return RuntimeChoice(None)
+    last_version = (
+        last.runtime.removeprefix(language.name) if last and last.runtime.startswith(language.name) else ""
+    )
+    defaults = language_versions.LEGACY_DEFAULTS if last else language_versions.DEFAULTS
+    preferred = last_version or stack_version or defaults[language.name]
+    constraints = version_constraints(code, language, detected.entry)
+    offered = sorted({*language.versions, *filter(None, [stack_version])}, key=language_versions.version_key)
+    unsupported_request = " and ".join(
+        f"version {constraint.text} in {constraint.file}"
+        for constraint in outdated_constraints(offered, constraints)
+    )
+    if all(constraint.accepts(preferred) for constraint in constraints) or (
+        last and _constraint_keys(constraints) == _constraint_keys(previous_constraints(last, detected))
     ):
-        return Chosen(f"{language.name}{usual}" if had or not image else None, asked)
-    chosen = nearest(offered, usual, said)
-    if chosen is None:
-        raise InvalidEvent(
-            f"{' and '.join(f'{one.file} requires {language.name} {one.text}' for one in said)}; "
-            f"available versions: {', '.join(offered)}; change the file, or select a version with "
-            f"`--runtime {language.name}{usual}`"
+        return RuntimeChoice(
+            f"{language.name}{preferred}" if last_version or not image else None, unsupported_request
         )
-    return Chosen(f"{language.name}{chosen}", asked)
+    version = nearest_version(offered, preferred, constraints)
+    if version is None:
+        raise InvalidEvent(
+            f"{' and '.join(f'{constraint.file} requires {language.name} {constraint.text}' for constraint in constraints)}; "
+            f"available versions: {', '.join(offered)}; change the file, or select a version with "
+            f"`--runtime {language.name}{preferred}`"
+        )
+    return RuntimeChoice(f"{language.name}{version}", unsupported_request)
 
 
-def _version(language: Language, tag: str) -> str:
-    """Return the version that functions name, of one with more or fewer numbers; empty if there is none."""
+def _known_version(language: Language, tag: str) -> str:
+    """Return the known language version that an image tag belongs to, or an empty string."""
     known = (*language.outdated, *language.versions)
     return next((version for version in known if f"{tag}.".startswith(f"{version}.")), "")
 
 
-def _texts(said: list[Wanted]) -> list[tuple[str, str]]:
-    """Return the files' names and texts; a function's folder may be sent with those above it, or without."""
-    return [(posixpath.basename(one.file), one.text) for one in said]
+def _constraint_keys(constraints: list[VersionConstraint]) -> list[tuple[str, str]]:
+    """Return file names and constraints without folders, as uploads may include parent folders."""
+    return [(posixpath.basename(constraint.file), constraint.text) for constraint in constraints]
 
 
 # Reads an event's code, and makes a build context from it.
@@ -286,7 +329,7 @@ Wrappers = Mapping[str, Mapping[str, bytes]]
 
 
 @dataclass(frozen=True)
-class Prepared:
+class PreparedContext:
     """A build and its context archive."""
 
     build: PreparedBuild
@@ -302,75 +345,86 @@ def prepare(
     store: SourceStore,
     settings: AutomationSettings,
     wrappers: Wrappers,
-    destination: Destination = OPEN,
-) -> Prepared:
+    destination: ImageRegistry = NULL_REGISTRY,
+) -> PreparedContext:
     """Read the code and make its build context; nothing is stored. Raises PlatformError."""
     event, limits, repeated = request.event, settings.source_limits, request.repeated
-    brought = event.code if isinstance(event, FunctionDeploy) else None
-    places = places_of(event, settings)
+    inline_code = event.code if isinstance(event, FunctionDeploy) else None
+    locations = source_locations(event, settings)
     if repeated:
-        source, files = places[-1], _context_of(event.function, repeated, store, settings)
-    elif brought is not None:
-        source, files = places[-1], held(brought)
+        source, files = locations[-1], _read_context(event.function, repeated, store, settings)
+    elif inline_code is not None:
+        source, files = locations[-1], in_memory(inline_code)
     else:
-        source, files = found_code(places, store)
-    with archives.opened(files, limits, request.handler or "") as unpacked, contextlib.ExitStack() as failed:
-        whole = (
-            build_context.files_of(unpacked, repeated.handler)
+        source, files = find_code(locations, store)
+    with (
+        archives.open_source(files, limits, request.handler or "") as unpacked,
+        contextlib.ExitStack() as cleanup,
+    ):
+        all_files = (
+            build_context.source_files(unpacked, repeated.handler)
             if repeated
-            else with_names(unpacked, event.language)
+            else name_entry_file(unpacked, event.language)
         )
-        place = monorepos.folder_of(whole)
-        code = monorepos.inside(whole, place)
+        folder = monorepos.function_folder(all_files)
+        code = monorepos.files_under(all_files, folder)
         handler = request.handler
         if handler is None:
-            handler = languages.named_before(code, event.language, request.running)
+            handler = languages.infer_configured_handler(code, event.language, request.running)
         detected = build_context.detect(code, event.language, limits, handler)
-        _refuse_empty(code, detected, source)
+        _reject_empty_handler(code, detected, source)
         notes, reads_envelope = [], False
         if detected.language is languages.DOCKERFILE:
-            made, built = build_context.of_folder(code, limits), event
-            failed.callback(made.archive.close)
+            context, resolved_event = build_context.from_dockerfile_folder(code, limits), event
+            cleanup.callback(context.archive.close)
         else:
-            chosen, asked = event.runtime, event.runtime or ""
-            if not chosen:
-                said_before = partial(_said_before, event.function, store, settings)
-                at = replace(detected, entry=posixpath.join(place, detected.entry))
-                chosen, asked = choose_runtime(whole, at, request.last, settings, said_before)
-            tools = settings.toolchain(detected.language, chosen)
+            runtime_name, requested = event.runtime, event.runtime or ""
+            if not runtime_name:
+                previous_constraints = partial(_constraints_of_build, event.function, store, settings)
+                located = replace(detected, entry=posixpath.join(folder, detected.entry))
+                runtime_name, requested = choose_runtime(
+                    all_files, located, request.last, settings, previous_constraints
+                )
+            tools = settings.toolchain(detected.language, runtime_name)
             runtime = build_context.Runtime(wrapper=wrappers[detected.language.name], tools=tools)
-            made = build_context.assemble(whole, runtime, detected, limits, place)
-            failed.callback(made.archive.close)
-            handler_code.refuse_arguments(code, detected.entry, made.handler)
-            reads_envelope = handler_code.reads_envelope(code, detected.entry, made.handler)
+            context = build_context.assemble(all_files, runtime, detected, limits, folder)
+            cleanup.callback(context.archive.close)
+            handler_code.validate_signature(code, detected.entry, context.handler)
+            reads_envelope = handler_code.reads_envelope(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
-            built = replace(event, runtime=tools.runtime or None)
-            notes = [*_notes(code, detected, asked, tools.runtime)]
-        location = "" if repeated or brought is not None else f"s3://{source.bucket}/{source.key}"
-        build = _build(built, made, settings, destination, location)
-        failed.pop_all()
+            resolved_event = replace(event, runtime=tools.runtime or None)
+            notes = [*_warnings(code, detected, requested, tools.runtime)]
+        location = "" if repeated or inline_code is not None else f"s3://{source.bucket}/{source.key}"
+        build = _describe_build(resolved_event, context, settings, destination, location)
+        cleanup.pop_all()
     build = replace(build, named=detected.named, notes=tuple(notes), reads_envelope=reads_envelope)
-    return Prepared(build, made.archive)
+    return PreparedContext(build, context.archive)
 
 
-def _notes(code: Code, detected: Detected, asked: str, runtime: str) -> Iterator[str]:
-    """Yield what the sender may not expect; `asked` is a version that was asked for and is not supported."""
-    if asked and asked != runtime:
-        yield f"{asked} is no longer supported; using {runtime or 'the platform default'} instead"
-    if detected.language is languages.PYTHON and (unread := python.unread(code)):
+def _warnings(code: Code, detected: DetectedHandler, requested: str, runtime: str) -> Iterator[str]:
+    """Yield warnings for the sender. `requested` is a requested version that is not supported."""
+    if requested and requested != runtime:
+        yield f"{requested} is no longer supported; using {runtime or 'the platform default'} instead"
+    if detected.language is languages.PYTHON and (ignored_file := python.find_ignored_requirements(code)):
         yield (
-            f"the packages in {unread} are not installed: add a requirements.txt with the line `-r {unread}`"
+            f"the packages in {ignored_file} are not installed: add a requirements.txt with the line `-r {ignored_file}`"
         )
 
 
-def with_names(code: Code, language: str | None) -> Code:
+def name_entry_file(code: Code, language: str | None) -> Code:
     """Return the files; a single object without a name becomes the language's entry file, or Python's."""
     entry = LANGUAGES.get(language or PYTHON.name, PYTHON).entries[0]
-    return code.chosen({entry: languages.UNNAMED}) if code.members.keys() == {languages.UNNAMED} else code
+    return (
+        code.subset({entry: languages.DEFAULT_OBJECT_NAME})
+        if code.members.keys() == {languages.DEFAULT_OBJECT_NAME}
+        else code
+    )
 
 
-def _context_of(function: FunctionId, build: Build, store: SourceStore, settings: AutomationSettings) -> Code:
-    """Return the context of an earlier build, packed. Raises SourceNotFound, and what the store raises."""
+def _read_context(
+    function: FunctionId, build: Build, store: SourceStore, settings: AutomationSettings
+) -> Code:
+    """Return the compressed context of an earlier build. Raises SourceNotFound and store errors."""
     try:
         return kept_code.read_code(store, settings, function, build.content_hash)
     except SourceNotFound as error:
@@ -380,35 +434,39 @@ def _context_of(function: FunctionId, build: Build, store: SourceStore, settings
         ) from error
 
 
-def _said_before(
-    function: FunctionId, store: SourceStore, settings: AutomationSettings, build: Build, detected: Detected
-) -> list[Wanted]:
-    """Return what an earlier build's files say of the version; nothing if they are not kept any more."""
+def _constraints_of_build(
+    function: FunctionId,
+    store: SourceStore,
+    settings: AutomationSettings,
+    build: Build,
+    detected: DetectedHandler,
+) -> list[VersionConstraint]:
+    """Return the version constraints of an earlier build, or none if its code is no longer stored."""
     try:
-        context_of = _context_of(function, build, store, settings)
-        with archives.opened(context_of, settings.source_limits) as unpacked:
-            code = build_context.files_of(unpacked, build.handler)
-            return wanted(code, detected.language, detected.entry)
+        context = _read_context(function, build, store, settings)
+        with archives.open_source(context, settings.source_limits) as unpacked:
+            code = build_context.source_files(unpacked, build.handler)
+            return version_constraints(code, detected.language, detected.entry)
     except SourceNotFound:
         return []
 
 
-def _refuse_empty(code: Code, detected: Detected, source: Source) -> None:
+def _reject_empty_handler(code: Code, detected: DetectedHandler, source: ObjectLocation) -> None:
     if detected.entry in code and not code.members[detected.entry].size:
-        place = f"s3://{source.bucket}/{source.key}"[:_SHOWN]
+        url = f"s3://{source.bucket}/{source.key}"[:_MAX_SHOWN_CHARACTERS]
         raise InvalidEvent(
-            f"the handler file {detected.entry} in {place} is empty; upload it and resend the event"
+            f"the handler file {detected.entry} in {url} is empty; upload it and resend the event"
         )
 
 
-def _build(
+def _describe_build(
     event: BuildRequest,
-    made: build_context.BuildContext,
+    context: build_context.BuildContext,
     settings: AutomationSettings,
-    destination: Destination,
+    destination: ImageRegistry,
     location: str,
 ) -> PreparedBuild:
-    digest = made.content_hash
+    digest = context.content_hash
     ids = event.function.third_party_id, event.function.parser_id
     image = naming.image_uri(settings.registry, settings.repository, *ids, digest)
     return PreparedBuild(
@@ -416,20 +474,20 @@ def _build(
         content_hash=digest,
         context_key=naming.context_key(*ids, digest),
         image=free_tag(image, destination, event.meta),
-        handler=made.handler,
+        handler=context.handler,
         deadline_seconds=settings.build.deadline_seconds,
         location=location,
-        below_code=_below_code(made, settings),
+        below_code=_base_layers_hash(context, settings),
     )
 
 
-def _below_code(made: build_context.BuildContext, settings: AutomationSettings) -> str:
-    """Return a hash of all that an image has but the code, and of what else decides on it; empty: none."""
-    if not (made.below_code and settings.reuses_images):
+def _base_layers_hash(context: build_context.BuildContext, settings: AutomationSettings) -> str:
+    """Hash everything that determines an image except its code. Empty if it cannot be reused."""
+    if not (context.below_code and settings.reuses_images):
         return ""
-    around = settings.build.executor_image, settings.functions.architecture, settings.image_repository
-    kind = COMPILED if made.below_code.startswith(COMPILED) else ""
-    return kind + hashlib.sha256("\n".join((made.below_code, *around)).encode()).hexdigest()
+    build_settings = settings.build.executor_image, settings.functions.architecture, settings.image_repository
+    prefix = COMPILED_HASH_PREFIX if context.below_code.startswith(COMPILED_HASH_PREFIX) else ""
+    return prefix + hashlib.sha256("\n".join((context.below_code, *build_settings)).encode()).hexdigest()
 
 
 # Reads the runtime wrappers as files. They are packed into images, and never imported.
@@ -439,10 +497,10 @@ _SUFFIXES = {".py", ".json", ".mod", ".go", ".js", ".mjs"}
 
 def read_wrappers(folder: Path) -> dict[str, dict[str, bytes]]:
     """Return the wrappers of all languages by name, from the runtimes folder. Raises FileNotFoundError."""
-    return {name: read(folder / name / "wrapper") for name in LANGUAGES}
+    return {name: read_wrapper(folder / name / "wrapper") for name in LANGUAGES}
 
 
-def read(folder: Path) -> dict[str, bytes]:
+def read_wrapper(folder: Path) -> dict[str, bytes]:
     """Return a wrapper's files by path relative to its folder. Raises FileNotFoundError if there are none."""
     files = {
         path.relative_to(folder).as_posix(): path.read_bytes()

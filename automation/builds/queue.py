@@ -1,10 +1,10 @@
-"""The queue of builds, if their number is limited: who may start at once, and who has the next turn.
+"""The build queue, which decides which builds start when concurrency is limited.
 
-Where builds are limited, one that finds no free slot gets a suspended Job. Every replica lists the Jobs and
-decides by them alone which build is next (`automation/functions/build_queue.py` has the order). Turns and
-taken slots are written to the ConfigMap `knative-lambda-build-turns` first, and the API server refuses the
-slower of two replicas. So the limit holds over all of them, and any replica can finish a turn that another
-began.
+A build that finds no free slot gets a suspended Job. Every replica lists the Jobs and picks the next build
+from them alone (`automation/functions/build_queue.py` defines the order). Admissions and reservations are
+first written to the ConfigMap `knative-lambda-build-turns`, where the API server rejects the slower of two
+replicas. The limit therefore holds across replicas, and any replica can complete an admission that another
+started.
 """
 
 import contextlib
@@ -20,29 +20,29 @@ from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.pods import job_end
 from automation.periodic_tasks import Isolated
 from automation.ports import Admissions, BuildObserver, Reservation
-from automation.settings import Limits
+from automation.settings import BuildLimits
 from components.manifests import kaniko
 from state_storage.system import REAL, System
 
 # Reads the environment's build queue from the Jobs in the cluster.
 #
-# A recorded admission counts as a running build, and any replica may carry it out. So does a reservation: its
-# build does not wait, and its Job is being created.
+# A recorded admission counts as a running build, and any replica may start it. A reservation also counts: its
+# build is not queued, and its Job is being created.
 
-FRESH: Final = datetime.timedelta(seconds=5)
+CACHE_TTL: Final = datetime.timedelta(seconds=5)
 """Age up to which a queue may be reused."""
 
-RESERVED_FOR: Final = datetime.timedelta(seconds=15)
-"""Time after which a reservation of an ended process, or of another replica, no longer counts.
+RESERVATION_TTL: Final = datetime.timedelta(seconds=15)
+"""Time after which a reservation of an exited process or another replica expires.
 
-A build whose Job takes longer to create may pass the limit.
+A build whose Job takes longer to create may exceed the limit.
 """
-_LONG_AGO: Final = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
+_EPOCH: Final = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 Json = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class Seen:
+class QueueSnapshot:
     """The queue at a time, and the admissions that it was read with."""
 
     at: datetime.datetime
@@ -51,62 +51,72 @@ class Seen:
 
 
 class BuildQueueReader:
-    """Reads the queue, and caches it for FRESH. Thread-safe."""
+    """Reads the queue and caches it for CACHE_TTL. Thread-safe."""
 
     def __init__(
-        self, observer: BuildObserver, limits: Limits, clock: Callable[[], datetime.datetime]
+        self, observer: BuildObserver, limits: BuildLimits, clock: Callable[[], datetime.datetime]
     ) -> None:
         self.limits = limits
         self._observer = observer
         self._clock = clock
-        self._seen: Seen | None = None
+        self._cached: QueueSnapshot | None = None
         self._released: dict[str, datetime.datetime] = {}
 
-    def limited(self) -> BuildQueue | None:
+    def read_if_limited(self) -> BuildQueue | None:
         """Return the queue; None if the environment has no limits. Raises DependencyUnavailable."""
         return self.read() if self.limits.are_set else None
 
-    def limiting(self, third_party_id: str) -> BuildQueue | None:
-        """Return the queue for a new build, see `look`; None if the environment has no limits."""
-        return self.look(third_party_id).queue if self.limits.are_set else None
+    def read_for_new_build(self, third_party_id: str) -> BuildQueue | None:
+        """Return the queue for a new build (see `snapshot`), or None if there are no limits."""
+        return self.snapshot(third_party_id).queue if self.limits.are_set else None
 
     def read(self) -> BuildQueue:
-        """Return the queue, at most FRESH old. Raises DependencyUnavailable."""
-        return self.look().queue
+        """Return the queue, at most CACHE_TTL old. Raises DependencyUnavailable."""
+        return self.snapshot().queue
 
-    def look(self, third_party_id: str = "") -> Seen:
-        """Return the queue with its admissions, at most FRESH old. Raises DependencyUnavailable.
+    def snapshot(self, third_party_id: str = "") -> QueueSnapshot:
+        """Return the queue and its admissions, at most CACHE_TTL old. Raises DependencyUnavailable.
 
-        For a new build of a third party an older one will do, if it has room: if builds have started since,
-        the API server refuses the build's reservation.
+        For a tenant's new build, an older snapshot with free capacity is sufficient. If builds have started
+        since, the API server rejects the reservation.
         """
-        seen, now = self._seen, self._clock()
-        if seen and (now - seen.at < FRESH or (third_party_id and seen.queue.has_room(third_party_id))):
-            return seen
+        cached, now = self._cached, self._clock()
+        if cached and (
+            now - cached.at < CACHE_TTL or (third_party_id and cached.queue.has_capacity(third_party_id))
+        ):
+            return cached
         admissions = self.admissions()
         queue = build_queue(self._observer.jobs(), self.limits, admissions.jobs, admissions.reserved)
-        return self.remember(Seen(now, queue, admissions))
+        return self.cache(QueueSnapshot(now, queue, admissions))
 
-    def remember(self, seen: Seen) -> Seen:
+    def cache(self, snapshot: QueueSnapshot) -> QueueSnapshot:
         """Cache a queue that was just read, and return it."""
-        self._seen = seen
-        return seen
+        self._cached = snapshot
+        return snapshot
 
-    def forget(self) -> None:
-        """Read the queue anew next time."""
-        self._seen = None
+    def invalidate(self) -> None:
+        """Discard the cached queue."""
+        self._cached = None
 
     def admissions(self) -> Admissions:
         """Return the recorded admissions; to be read before the Jobs, so that no build is missed."""
-        now, found = self._clock(), self._observer.admissions()
-        self._released = {name: at for name, at in self._released.items() if now - at < RESERVED_FOR}
-        return replace(found, reserved=self.counted(found.reserved))
+        now, recorded = self._clock(), self._observer.admissions()
+        self._released = {
+            name: released_at
+            for name, released_at in self._released.items()
+            if now - released_at < RESERVATION_TTL
+        }
+        return replace(recorded, reserved=self.active_reservations(recorded.reserved))
 
-    def counted(self, reserved: Iterable[Reservation]) -> tuple[Reservation, ...]:
+    def active_reservations(self, reserved: Iterable[Reservation]) -> tuple[Reservation, ...]:
         """Return the reservations that still count."""
         now = self._clock()
-        fresh = (one for one in reserved if now - one.at < RESERVED_FOR)
-        return tuple(one for one in fresh if one.at > self._released.get(one.job_name, _LONG_AGO))
+        fresh = (reservation for reservation in reserved if now - reservation.at < RESERVATION_TTL)
+        return tuple(
+            reservation
+            for reservation in fresh
+            if reservation.at > self._released.get(reservation.job_name, _EPOCH)
+        )
 
     def release(self, job_name: str) -> None:
         """No longer count this process's reservation for a build: its Job exists, or will not."""
@@ -115,7 +125,7 @@ class BuildQueueReader:
 
 def build_queue(
     jobs: Iterable[Json],
-    limits: Limits,
+    limits: BuildLimits,
     admitted: frozenset[str] = frozenset(),
     reserved: Iterable[Reservation] = (),
 ) -> BuildQueue:
@@ -123,19 +133,21 @@ def build_queue(
 
     The latter, and the Jobs in `admitted`, count as running.
     """
-    found = [job for job in map(_build_job, jobs) if job]
-    names = {job.name for job in found}
-    begun = (replace(job, waits=job.waits and job.name not in admitted) for job in found)
-    coming = (_coming(one) for one in reserved if one.job_name not in names)
-    return BuildQueue(jobs=(*begun, *coming), limits=limits)
+    existing = [job for job in map(_build_job, jobs) if job]
+    names = {job.name for job in existing}
+    current = (replace(job, waits=job.waits and job.name not in admitted) for job in existing)
+    reserved_jobs = (
+        _reserved_job(reservation) for reservation in reserved if reservation.job_name not in names
+    )
+    return BuildQueue(jobs=(*current, *reserved_jobs), limits=limits)
 
 
-def _coming(reserved: Reservation) -> BuildJob:
+def _reserved_job(reserved: Reservation) -> BuildJob:
     function = FunctionId(reserved.third_party_id, "")
     return BuildJob(name=reserved.job_name, function=function, since=reserved.at, waits=False)
 
 
-def suspended(jobs: Iterable[Json]) -> frozenset[str]:
+def suspended_job_names(jobs: Iterable[Json]) -> frozenset[str]:
     """Return the names of the suspended Jobs."""
     return frozenset(job.name for job in map(_build_job, jobs) if job and job.waits)
 
@@ -143,17 +155,19 @@ def suspended(jobs: Iterable[Json]) -> frozenset[str]:
 def _build_job(job: Json) -> BuildJob | None:
     """Return the build of a Job; None if the Job has ended, is being deleted, or builds no function."""
     metadata, labels = job["metadata"], job["metadata"].get("labels") or {}
-    third_party, parser = (labels.get(f"build.notifi.network/{one}-id") for one in ("third-party", "parser"))
-    if metadata.get("deletionTimestamp") or job_end(job) or not third_party or not parser:
+    tenant, function_name = (
+        labels.get(f"build.notifi.network/{label}-id") for label in ("third-party", "parser")
+    )
+    if metadata.get("deletionTimestamp") or job_end(job) or not tenant or not function_name:
         return None
-    notes = metadata.get("annotations") or {}
-    since = notes.get(kaniko.QUEUED_AT) or metadata.get("creationTimestamp")
+    annotations = metadata.get("annotations") or {}
+    since = annotations.get(kaniko.QUEUED_AT) or metadata.get("creationTimestamp")
     return BuildJob(
         name=metadata["name"],
-        function=FunctionId(third_party, parser),
+        function=FunctionId(tenant, function_name),
         build_id=labels.get(kaniko.BUILD_ID, ""),
-        priority=notes.get(kaniko.PRIORITY, Priority.NORMAL),
-        since=datetime.datetime.fromisoformat(since) if since else _LONG_AGO,
+        priority=annotations.get(kaniko.PRIORITY, Priority.NORMAL),
+        since=datetime.datetime.fromisoformat(since) if since else _EPOCH,
         waits=bool(job["spec"].get("suspend")),
     )
 
@@ -163,15 +177,15 @@ def _build_job(job: Json) -> BuildJob | None:
 # A build that waits has a suspended Job, which a second update of the function's stack starts. With a
 # reserved slot the Job may run from the first update on.
 
-_TRIES: Final = 5
-"""Tries of one reservation after another replica has changed the admissions."""
+_MAX_ATTEMPTS: Final = 5
+"""Attempts to reserve a slot while other replicas change the admissions."""
 
 
 class BuildSlots:
-    """Slots for running builds, of all replicas. Thread-safe.
+    """Build slots across all replicas. Thread-safe.
 
-    The API server refuses a write to outdated admissions. So if it takes one, no build has started since the
-    queue was read, and the cached queue is right but for builds that have ended.
+    The API server rejects a write to outdated admissions. If a write succeeds, no build has started since the
+    queue was read, so the cached queue is correct except for builds that have ended.
     """
 
     def __init__(
@@ -187,44 +201,44 @@ class BuildSlots:
         self._lock = system.lock()
 
     @contextlib.contextmanager
-    def reserved(
+    def reserve(
         self, function: FunctionId, job_name: str, *, small: bool = False
     ) -> Iterator[BuildQueue | None]:
         """Reserve a slot while the Job of a new build is created; yield None.
 
         If none is free by now, yield the queue in which the build has to wait. `small` is as in
-        `BuildQueue.has_room`. Raises DependencyUnavailable.
+        `BuildQueue.has_capacity`. Raises DependencyUnavailable.
         """
         with self._lock:
             queue = self._reserve(function, job_name, small)
         try:
             yield queue
         except BaseException:
-            self._queue.forget()  # there may be no Job
+            self._queue.invalidate()  # there may be no Job
             raise
         finally:
             if queue is None:
                 self._queue.release(job_name)
 
     def _reserve(self, function: FunctionId, job_name: str, small: bool) -> BuildQueue | None:
-        for _ in range(_TRIES):
-            seen, now = self._queue.look(function.third_party_id), self._clock()
-            if not seen.queue.has_room(function.third_party_id, small=small):
+        for _ in range(_MAX_ATTEMPTS):
+            snapshot, now = self._queue.snapshot(function.third_party_id), self._clock()
+            if not snapshot.queue.has_capacity(function.third_party_id, small=small):
                 break
-            one = Reservation(job_name, function.third_party_id, now)
-            counted = self._queue.counted(seen.admissions.reserved)
-            admissions = replace(seen.admissions, reserved=(*counted, one))
+            reservation = Reservation(job_name, function.third_party_id, now)
+            active = self._queue.active_reservations(snapshot.admissions.reserved)
+            admissions = replace(snapshot.admissions, reserved=(*active, reservation))
             if version := self._observer.record_admissions(admissions):
                 job = BuildJob(name=job_name, function=function, since=now, waits=False)
-                queue = replace(seen.queue, jobs=(*seen.queue.jobs, job))
-                self._queue.remember(Seen(seen.at, queue, replace(admissions, version=version)))
+                queue = replace(snapshot.queue, jobs=(*snapshot.queue.jobs, job))
+                self._queue.cache(QueueSnapshot(snapshot.at, queue, replace(admissions, version=version)))
                 return None
-            self._queue.forget()
-        return seen.queue
+            self._queue.invalidate()
+        return snapshot.queue
 
 
 WAITING_SECONDS: Final = 5.0
-"""Interval of the rounds while builds wait; each event that may make room starts one, too."""
+"""Polling interval while builds are queued. Events that may free a slot also trigger a run."""
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -248,57 +262,62 @@ class BuildStarter:
         self._clock = clock
         self._waiting = False
 
-    def pace(self) -> float | None:
-        """Return the seconds until the next round if builds wait; None: nothing is urgent."""
+    def next_interval(self) -> float | None:
+        """Return a shorter interval while builds are queued, or None for the default."""
         return WAITING_SECONDS if self._waiting else None
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Start all queued builds that the limits allow; return how many.
 
         Without limits these are all queued builds. Raises DependencyUnavailable.
         """
-        started, passed_over = 0, frozenset[str]()
-        for _ in range(_TRIES):
-            admitted = self._admitted(passed_over)
+        started, skipped = 0, frozenset[str]()
+        for _ in range(_MAX_ATTEMPTS):
+            admitted = self._record_admissions(skipped)
             if admitted is None:
                 continue  # another replica has admitted builds meanwhile
-            results = {name: self._started(function, name) for function, name in admitted if not ended()}
+            results = {
+                name: self._try_start(function, name) for function, name in admitted if not should_stop()
+            }
             started += sum(result is True for result in results.values())
-            refused = frozenset(name for name, result in results.items() if result is False)
-            passed_over |= refused
-            if not refused or ended():
+            not_started = frozenset(name for name, result in results.items() if result is False)
+            skipped |= not_started
+            if not not_started or should_stop():
                 break
         return started
 
-    def _admitted(self, passed_over: frozenset[str]) -> list[tuple[FunctionId, str]] | None:
+    def _record_admissions(self, skipped: frozenset[str]) -> list[tuple[FunctionId, str]] | None:
         """Record admissions, and return the builds to start; None if another replica has changed them."""
         # Admissions are read before Jobs, so that a build that starts meanwhile still counts.
-        before = self._queue.admissions()
+        admissions = self._queue.admissions()
         now, jobs = self._clock(), self._observer.jobs()
-        waiting = suspended(jobs)
+        waiting = suspended_job_names(jobs)
         self._waiting = bool(waiting)
-        pending = (before.jobs & waiting) - passed_over
-        queue = build_queue(jobs, self._queue.limits, pending, before.reserved)
-        self._queue.remember(Seen(now, queue, before))
-        admissible = queue.admissible(passed_over)
-        if admissible and self._observer.lacks_nodes():
-            # Kubernetes tries such a build again after up to 10 s. Newer ones would take its room each time.
+        pending = (admissions.jobs & waiting) - skipped
+        queue = build_queue(jobs, self._queue.limits, pending, admissions.reserved)
+        self._queue.cache(QueueSnapshot(now, queue, admissions))
+        admissible = queue.admissible(skipped)
+        if admissible and self._observer.has_unschedulable_build():
+            # Kubernetes retries an unschedulable build after up to 10 s. Newer builds would take its capacity
+            # each time.
             admissible = ()
         admitted = [*(job for job in queue.jobs if job.name in pending), *admissible]
-        names = frozenset(job.name for job in admitted) | self._unrecorded(queue, before.jobs - waiting)
-        if names != before.jobs and not self._observer.record_admissions(replace(before, jobs=names)):
+        names = frozenset(job.name for job in admitted) | self._record_started(
+            queue, admissions.jobs - waiting
+        )
+        if names != admissions.jobs and not self._observer.record_admissions(replace(admissions, jobs=names)):
             return None
         return [(job.function, job.name) for job in admitted]
 
-    def _unrecorded(self, queue: BuildQueue, begun: frozenset[str]) -> frozenset[str]:
-        """Record in the functions' stacks that admitted Jobs have started; return those where that failed.
+    def _record_started(self, queue: BuildQueue, started: frozenset[str]) -> frozenset[str]:
+        """Record in the function stacks that admitted Jobs have started, and return the failures.
 
-        A replica may have ended between the start of a Job and its record.
+        A replica may have exited between starting a Job and recording it.
         """
-        jobs = [job for job in queue.jobs if job.name in begun]
-        return frozenset(job.name for job in jobs if self._started(job.function, job.name) is None)
+        jobs = [job for job in queue.jobs if job.name in started]
+        return frozenset(job.name for job in jobs if self._try_start(job.function, job.name) is None)
 
-    def _started(self, function: FunctionId, job_name: str) -> bool | None:
+    def _try_start(self, function: FunctionId, job_name: str) -> bool | None:
         """Start a build; return False if it is not queued any more, None to retry it in the next run."""
         with Isolated("failed to start a build", kl_function=str(function), kl_job=job_name):
             return self._start(function, job_name)
@@ -313,8 +332,8 @@ class BuildStarter:
             _LOG.info("cannot start a build yet", extra={**extra, "kl_error": error.message})
             return None
         except PlatformError as error:
-            why = "; ".join([error.message, *error.details])
-            _LOG.warning("failed to start a build", extra={**extra, "kl_error": why})
+            reason = "; ".join([error.message, *error.details])
+            _LOG.warning("failed to start a build", extra={**extra, "kl_error": reason})
             return False
         if started:
             _LOG.info("started a queued build", extra=extra)

@@ -1,7 +1,7 @@
-"""Reports results of builds that were lost with an event or a monitor.
+"""Reports build results that were lost with an event or a build monitor.
 
-It checks all Jobs and their pods periodically, on every replica. The monitor's own rules apply, and the event
-gets the id that the monitor would give it: if the monitor reports after all, the two events count as one.
+Every replica periodically checks all Jobs and their pods. The monitor's rules apply, and the event gets the
+ID that the monitor would use. If the monitor does report later, its event is a duplicate.
 """
 
 import datetime
@@ -27,7 +27,7 @@ from monitor.scan import START_SECONDS
 from monitor.settings import Build, InvalidSettings, build_from
 
 RECONCILE_SECONDS: Final = 30.0
-"""Interval of the checks for builds whose end was not reported, and for builds that wait unseen."""
+"""Interval of the checks for unreported builds and for queued builds that were missed."""
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ Json = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class Finding:
+class OverdueResult:
     """A build whose result is overdue, with that result."""
 
     function: FunctionId
@@ -65,71 +65,71 @@ class UnreportedBuilds:
         self._observer = observer
         self._latest_build = latest_build
         self._clock = clock
-        self._settled: frozenset[str] = frozenset()
+        self._recorded: frozenset[str] = frozenset()
         """UIDs of Jobs whose end is recorded; later rounds skip them."""
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Report all overdue builds; return how many.
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Report all overdue builds and return their number.
 
-        A build that cannot be reported waits for the next round, and so do the remaining ones once `ended`
+        A build that cannot be reported waits for the next run. So do the remaining builds once `should_stop`
         returns True. Raises DependencyUnavailable if the Jobs cannot be listed.
         """
         builds, now = self._observer.builds(), self._clock()
-        findings: dict[str, Finding | None] = {}
+        results: dict[str, OverdueResult | None] = {}
         for build in builds:
             with Isolated("failed to determine the result of a build", kl_job=build.job["metadata"]["name"]):
-                findings[build.job["metadata"]["uid"]] = finding(build, now)
-        self._settled = self._settled.intersection(findings)
-        new = {uid: found for uid, found in findings.items() if found and uid not in self._settled}
-        return sum(self._settle(uid, found) for uid, found in new.items() if not ended())
+                results[build.job["metadata"]["uid"]] = overdue_result(build, now)
+        self._recorded = self._recorded.intersection(results)
+        unreported = {uid: result for uid, result in results.items() if result and uid not in self._recorded}
+        return sum(self._report(uid, result) for uid, result in unreported.items() if not should_stop())
 
-    def _settle(self, uid: str, found: Finding) -> bool:
-        """Report a build if its function waits for it; say whether it was reported."""
-        extra = {"kl_function": str(found.function), "kl_job": found.build.job_name}
+    def _report(self, uid: str, result: OverdueResult) -> bool:
+        """Report a build if its function is waiting for it. Return whether it was reported."""
+        extra = {"kl_function": str(result.function), "kl_job": result.build.job_name}
         with Isolated("failed to report the result of an unreported build", **extra):
-            build = self._latest_build(found.function)
-            if build is None or build.job_name != found.build.job_name:
+            build = self._latest_build(result.function)
+            if build is None or build.job_name != result.build.job_name:
                 return False  # the Job is created before the record
             if not build.is_live:
-                self._settled |= {uid}
+                self._recorded |= {uid}
                 return False
-            log = self._log_of(found)
-            event = message(found.build, found.verdict, pod_uid=found.uid, pod_name=found.pod, log=log)
+            log = self._read_log(result)
+            event = message(result.build, result.verdict, pod_uid=result.uid, pod_name=result.pod, log=log)
             self._observer.report(event)
             _LOG.warning("reported the result of an unreported build", extra=extra)
             return True
         return False
 
-    def _log_of(self, found: Finding) -> str:
+    def _read_log(self, result: OverdueResult) -> str:
         """Return the end of a failed build's log; empty if it cannot be read: the report matters more."""
-        if found.verdict.diagnosis is None or found.verdict.exit_code is None:
+        if result.verdict.diagnosis is None or result.verdict.exit_code is None:
             return ""
         try:
-            return self._observer.log(found.pod)
+            return self._observer.log(result.pod)
         except PlatformError as error:
             _LOG.warning("failed to read a build log", extra={"kl_error": error.message})
             return ""
 
 
-def finding(found: BuildObjects, now: datetime.datetime) -> Finding | None:
+def overdue_result(found: BuildObjects, now: datetime.datetime) -> OverdueResult | None:
     """Return a build's overdue result; None if it is not overdue, or its Job is being deleted."""
     try:
-        build = build_from(_environment(found.job))
+        build = build_from(_monitor_environment(found.job))
     except InvalidSettings:  # a Job without the platform's monitor
         return None
     if found.job["metadata"].get("deletionTimestamp"):
         return None
     function = FunctionId(build.third_party_id, build.parser_id)
     for pod in found.pods:
-        result = _of_pod(pod, now, _rules(found.job, pod), _grace(found.job))
+        result = _pod_verdict(pod, now, _rules(found.job, pod), _grace(found.job))
         if result:
             metadata = pod["metadata"]
-            return Finding(function, build, result, str(metadata["uid"]), str(metadata["name"]))
-    result = _of_job(found.job, now)
-    return Finding(function, build, result, str(found.job["metadata"]["uid"]), "") if result else None
+            return OverdueResult(function, build, result, str(metadata["uid"]), str(metadata["name"]))
+    result = _job_verdict(found.job, now)
+    return OverdueResult(function, build, result, str(found.job["metadata"]["uid"]), "") if result else None
 
 
-def lost(state: FunctionState, now: datetime.datetime, jobs: frozenset[str]) -> Message | None:
+def lost_build_event(state: FunctionState, now: datetime.datetime, jobs: frozenset[str]) -> Message | None:
     """Return the failure of a build that will get no other result; None if there is none.
 
     Its result is long overdue, or it waits in the queue and its Job is not in `jobs`, the names of all Jobs.
@@ -139,22 +139,22 @@ def lost(state: FunctionState, now: datetime.datetime, jobs: frozenset[str]) -> 
         return None
     if build.is_lost(now):
         assert build.lost_at is not None
-        said = f"no result was received by {build.lost_at.isoformat()}"
+        detail = f"no result was received by {build.lost_at.isoformat()}"
     elif build.is_queued and build.job_name not in jobs and now - (build.queued_at or now) > _JOB_DELAY:
-        said = "the build's Job was deleted while the build was queued"
+        detail = "the build's Job was deleted while the build was queued"
     else:
         return None
-    ended = Verdict(
-        diagnosis=Diagnosis(Reason.LOST, said),
+    result = Verdict(
+        diagnosis=Diagnosis(Reason.LOST, detail),
         image_digest=None,
         exit_code=None,
         started_at=build.started_at or build.requested_at,
         completed_at=now,
     )
-    return message(_told_of(state.function, build), ended, pod_uid=f"{build.job_name}/lost")
+    return message(_monitor_build(state.function, build), result, pod_uid=f"{build.job_name}/lost")
 
 
-def _told_of(function: FunctionId, build: model.Build) -> Build:
+def _monitor_build(function: FunctionId, build: model.Build) -> Build:
     """Return the description of a build that its monitor gets."""
     return Build(
         third_party_id=function.third_party_id,
@@ -169,74 +169,74 @@ def _told_of(function: FunctionId, build: model.Build) -> Build:
     )
 
 
-def _environment(job: Json) -> dict[str, str]:
+def _monitor_environment(job: Json) -> dict[str, str]:
     """Return the plain variables of a Job's monitor."""
     containers: Iterable[Json] = job["spec"]["template"]["spec"]["containers"]
-    return next((plain_values(each) for each in containers if each["name"] == MONITOR), {})
+    return next((plain_values(container) for container in containers if container["name"] == MONITOR), {})
 
 
 def _rules(job: Json, pod: Pod) -> Rules:
     """Return the monitor's rules, with extra time for it to report; a pod without a node runs no monitor."""
-    told = _environment(job)
+    environment = _monitor_environment(job)
     grace = datetime.timedelta(0) if unscheduled(pod) else GRACE
     return Rules(
         container=kaniko.EXECUTOR,
         deadline=datetime.timedelta(seconds=job["spec"].get("activeDeadlineSeconds") or 86_400),
-        pull_grace=_seconds(told, "IMAGE_PULL_GRACE_SECONDS", 120) + grace,
-        start_grace=_seconds(told, "START_GRACE_SECONDS", 300) + grace,
+        pull_grace=_duration(environment, "IMAGE_PULL_GRACE_SECONDS", 120) + grace,
+        start_grace=_duration(environment, "START_GRACE_SECONDS", 300) + grace,
     )
 
 
 def _grace(job: Json) -> datetime.timedelta:
     """Return the monitor's time to report a success; with a scanner it reports after the scan."""
-    scan = _seconds(_environment(job), "SCAN_TIMEOUT_SECONDS", 0)
+    scan = _duration(_monitor_environment(job), "SCAN_TIMEOUT_SECONDS", 0)
     return GRACE + scan + datetime.timedelta(seconds=START_SECONDS if scan else 0)
 
 
-def _seconds(told: Mapping[str, str], name: str, default: int) -> datetime.timedelta:
-    text = told.get(name, "")
+def _duration(environment: Mapping[str, str], name: str, default: int) -> datetime.timedelta:
+    text = environment.get(name, "")
     return datetime.timedelta(seconds=int(text) if text.isdecimal() else default)
 
 
-def _of_pod(pod: Pod, now: datetime.datetime, rules: Rules, grace: datetime.timedelta) -> Verdict | None:
+def _pod_verdict(pod: Pod, now: datetime.datetime, rules: Rules, grace: datetime.timedelta) -> Verdict | None:
     """Return a pod's result; None while it runs, or while its monitor has time to report."""
     wait = waiting(pod, now, rules, None)
     # No earlier state is known: a pod may have waited since its creation, for an image since it got a node.
-    since = wait and Waiting(wait.pull, (_on_node(pod) if wait.pull else created_at(pod)) or now)
+    since = wait and Waiting(wait.pull, (_scheduled_at(pod) if wait.pull else created_at(pod)) or now)
     result = verdict(pod, now, rules, wait=since)
     if not isinstance(result, Verdict):
         return None
-    ended, wanted = result.exit_code is not None, GRACE if result.diagnosis else grace
-    return None if ended and now - result.completed_at < wanted else result
+    has_exited, delay = result.exit_code is not None, GRACE if result.diagnosis else grace
+    return None if has_exited and now - result.completed_at < delay else result
 
 
-def _on_node(pod: Pod) -> datetime.datetime | None:
+def _scheduled_at(pod: Pod) -> datetime.datetime | None:
     """Return when the pod got a node. It may wait longer for a node than for an image."""
-    taken = pod.get("status", {}).get("startTime")
-    return datetime.datetime.fromisoformat(taken) if taken else created_at(pod)
+    start_time = pod.get("status", {}).get("startTime")
+    return datetime.datetime.fromisoformat(start_time) if start_time else created_at(pod)
 
 
-def _of_job(job: Json, now: datetime.datetime) -> Verdict | None:
+def _job_verdict(job: Json, now: datetime.datetime) -> Verdict | None:
     """Return the result in the Job's conditions, for a Job whose pod is gone or shows no result."""
     condition = job_end(job)
     if condition is None:
         return None
-    at = datetime.datetime.fromisoformat(condition.get("lastTransitionTime") or now.isoformat())
-    if now - at < GRACE or not is_over(job, now):
+    ended_at = datetime.datetime.fromisoformat(condition.get("lastTransitionTime") or now.isoformat())
+    if now - ended_at < GRACE or not is_over(job, now):
         return None
     started = job["status"].get("startTime")
     return Verdict(
         diagnosis=None if condition["type"] == "Complete" else _diagnosis(job, condition),
         image_digest=None,
         exit_code=None,
-        started_at=datetime.datetime.fromisoformat(started) if started else at,
-        completed_at=at,
+        started_at=datetime.datetime.fromisoformat(started) if started else ended_at,
+        completed_at=ended_at,
     )
 
 
 def _diagnosis(job: Json, condition: Json) -> Diagnosis:
     if condition.get("reason") == "BackoffLimitExceeded" and job["spec"].get("podFailurePolicy"):
         return Diagnosis(Reason.EVICTED, "the build pod was removed twice, by node loss or preemption")
-    late = condition.get("reason") == "DeadlineExceeded"
-    said = condition.get("message") or condition.get("reason") or "no reason given"
-    return Diagnosis(Reason.DEADLINE if late else Reason.ERROR, f"the Job failed: {said}")
+    timed_out = condition.get("reason") == "DeadlineExceeded"
+    detail = condition.get("message") or condition.get("reason") or "no reason given"
+    return Diagnosis(Reason.DEADLINE if timed_out else Reason.ERROR, f"the Job failed: {detail}")

@@ -1,1 +1,1 @@
-"""Calls of functions: by events and schedules, by events of others, as Jobs, and how often."""
+"""Function invocations by events, schedules, custom events and Jobs, and their statistics."""

@@ -1,4 +1,4 @@
-"""Calls functions, and tells why one did not answer."""
+"""Invokes functions, and reports why a function did not respond."""
 
 import asyncio
 import datetime
@@ -11,91 +11,104 @@ from typing import Any, Final, Protocol
 
 from automation import long_messages
 from automation.calls import messages
-from automation.calls.messages import MAX_ANSWER_BYTES, CallBrokenOff, FunctionResponse, ResponseWithheld
+from automation.calls.messages import (
+    MAX_RESPONSE_BYTES,
+    FunctionResponse,
+    InvocationInterrupted,
+    ResponseWithheld,
+)
 from automation.calls.slots import InvocationSlots
 from automation.errors import (
-    CallUnderWay,
     DependencyUnavailable,
     FunctionBroken,
     FunctionNotReady,
     FunctionUnknown,
     InvalidEvent,
+    InvocationInProgress,
     PlatformError,
     Saturated,
 )
-from automation.events.model import EventMeta, FunctionAnswer, FunctionId, Invocation, Reply
-from automation.functions.pods import ProcessEnd, ends, last_end
+from automation.events.model import EventMeta, FunctionId, Invocation, Reply, ResponseEvent
+from automation.functions.pods import ProcessExit, last_container_exit, process_exits
 from automation.functions.replies import ACCEPTED, nothing_planned
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
-from automation.outbox.outbox import EventRefused, EventSink
+from automation.outbox.outbox import EventRejected, EventSink
 from automation.periodic_tasks import Isolated
-from automation.ports import Objects
+from automation.ports import ObjectStore
 from automation.threads import BoundedExecutor
 from state_storage.system import REAL, System
 
-# Has a signed call of functions carried out once, over all replicas: whoever saw it could send it again.
+# Runs a signed invocation only once across replicas, because anyone who saw it could replay it.
 #
-#     runs/signed/{hash of message and event}/{try}    until when the try may take, or the reply
+#     runs/signed/{hash of message and event}/{attempt}    the attempt's deadline, or the reply
 #
-# Whoever creates the object of a try has it. A try that failed, or whose replica is gone, is followed by the
-# next, so a sender that repeats a message after an error or a timeout gets its answer, or a new try.
+# The replica that creates an attempt's object owns the attempt. If an attempt fails or its replica exits, the
+# next one follows. A sender that retries after an error or a timeout therefore gets the stored response or a
+# new attempt.
 
 FOLDER: Final = "runs/signed/"
-MAX_TRIES: Final = 100
+MAX_ATTEMPTS: Final = 100
 
 _LOG: Final = logging.getLogger(__name__)
 
 
-class SignedCalls:
-    """Carries out signed calls. A try takes less than `seconds`."""
+class SignedInvocations:
+    """Deduplicates signed invocations. An attempt takes less than `seconds`."""
 
     def __init__(
-        self, objects: Objects, now: Callable[[], datetime.datetime], *, seconds: float, system: System = REAL
+        self,
+        objects: ObjectStore,
+        now: Callable[[], datetime.datetime],
+        *,
+        seconds: float,
+        system: System = REAL,
     ) -> None:
         self._system = system
         self._objects = objects
         self._now = now
         self._seconds = seconds
 
-    async def once(self, meta: EventMeta, call: Callable[[], Awaitable[Reply]]) -> Reply:
-        """Return the reply of the call, or that of an earlier one with the same message and event.
+    async def run_once(self, meta: EventMeta, invoke: Callable[[], Awaitable[Reply]]) -> Reply:
+        """Return the reply of `invoke`, or of an earlier attempt with the same message and event.
 
-        Raises CallUnderWay, Saturated, DependencyUnavailable, and as `call`.
+        Raises InvocationInProgress, Saturated, DependencyUnavailable and the errors of `invoke`.
         """
         if not meta.message_id or meta.dry_run:
-            return await call()
-        begun = await asyncio.to_thread(self._begin, meta)
-        if isinstance(begun, Reply):
-            return begun
+            return await invoke()
+        attempt = await asyncio.to_thread(self._start_attempt, meta)
+        if isinstance(attempt, Reply):
+            return attempt
         try:
-            reply = await call()
+            reply = await invoke()
         except PlatformError:
-            await asyncio.to_thread(self._end, begun, _until(0))
+            await asyncio.to_thread(self._finish_attempt, attempt, _deadline_marker(0))
             raise
-        await asyncio.to_thread(self._end, begun, _dumps(reply) if _is_final(reply) else _until(0))
+        await asyncio.to_thread(
+            self._finish_attempt, attempt, _encode_reply(reply) if _is_final(reply) else _deadline_marker(0)
+        )
         return reply
 
-    def _begin(self, meta: EventMeta) -> str | Reply:
-        """Return the key of a new try, or the reply of an earlier one."""
+    def _start_attempt(self, meta: EventMeta) -> str | Reply:
+        """Return the key of a new attempt, or the reply of an earlier one."""
         names = json.dumps([meta.message_id, meta.source, meta.id, meta.type])
         folder, now = FOLDER + hashlib.sha256(names.encode()).hexdigest(), self._now().timestamp()
         marker = json.dumps({"until": now + self._seconds, "attempt": self._system.uuid().hex}).encode()
-        for number in range(MAX_TRIES):
+        for number in range(MAX_ATTEMPTS):
             key = f"{folder}/{number}"
             stored = self._claim(key, marker)
             if stored == marker:
                 return key
-            head, _, body = (stored or _until(now + 1)).partition(b"\n")
-            known = json.loads(head)
-            if "reply" in known:
-                return _loads(known, body)
-            if known["until"] > now:
-                raise CallUnderWay(
+            head, _, body = (stored or _deadline_marker(now + 1)).partition(b"\n")
+            record = json.loads(head)
+            if "reply" in record:
+                return _decode_reply(record, body)
+            if record["until"] > now:
+                raise InvocationInProgress(
                     "this invocation is still in progress; resend it with the same IDs to get its response"
                 )
         raise Saturated(
-            f"this invocation has failed {MAX_TRIES} times; send it as a new message with new IDs"
+            f"this invocation has failed {MAX_ATTEMPTS} times; send it as a new message with new IDs"
         )
 
     def _claim(self, key: str, marker: bytes) -> bytes | None:
@@ -111,8 +124,8 @@ class SignedCalls:
                 raise
             return marker
 
-    def _end(self, key: str, outcome: bytes) -> None:
-        """Record the outcome. If that fails, a repetition is a new try once this one's time is over."""
+    def _finish_attempt(self, key: str, outcome: bytes) -> None:
+        """Record the outcome. If that fails, a retry starts a new attempt after this one expires."""
         try:
             self._objects.put(key, outcome, "application/octet-stream")
         except PlatformError as error:
@@ -120,117 +133,116 @@ class SignedCalls:
 
 
 def _is_final(reply: Reply) -> bool:
-    """Return whether a repetition gets this reply. A run with an id knows its event itself."""
-    return reply.answer.status < messages.FAILS if reply.answer else "run_id" not in reply.fields
+    """Return whether a duplicate gets this reply. A run with an ID deduplicates its own event."""
+    return reply.answer.status < messages.MIN_ERROR_STATUS if reply.answer else "run_id" not in reply.fields
 
 
-def _until(time: float) -> bytes:
+def _deadline_marker(time: float) -> bytes:
     return json.dumps({"until": time}).encode()
 
 
-def _dumps(reply: Reply) -> bytes:
-    """Return a reply as a line of JSON and the body of the function's answer, which may be megabytes."""
-    answer = reply.answer
+def _encode_reply(reply: Reply) -> bytes:
+    """Encode a reply as a JSON line followed by the response body, which may be megabytes."""
+    response = reply.answer
     head = {"reply": [reply.status, reply.message, reply.fields]}
-    more = {"answer": [answer.status, dict(answer.headers)]} if answer else {}
-    return json.dumps({**head, **more}).encode() + b"\n" + (answer.body if answer else b"")
+    response_head = {"answer": [response.status, dict(response.headers)]} if response else {}
+    return json.dumps({**head, **response_head}).encode() + b"\n" + (response.body if response else b"")
 
 
-def _loads(known: Mapping[str, Any], body: bytes) -> Reply:
-    status, message, fields = known["reply"]
-    answer = None
-    if "answer" in known:
-        answer = FunctionAnswer(status=known["answer"][0], headers=known["answer"][1], body=body)
-    return Reply(status=status, message=message, fields=fields, answer=answer, repeated=True)
+def _decode_reply(record: Mapping[str, Any], body: bytes) -> Reply:
+    status, message, fields = record["reply"]
+    response = None
+    if "answer" in record:
+        response = ResponseEvent(status=record["answer"][0], headers=record["answer"][1], body=body)
+    return Reply(status=status, message=message, fields=fields, answer=response, repeated=True)
 
 
-# Remembers how functions' processes ended: Kubernetes forgets it with their pods.
+# Records how function processes exited, because Kubernetes loses that when it deletes their pods.
 
-ENDS_SECONDS: Final = 10.0
-"""How often functions' pods are read, to learn how their processes ended; idle pods stay for 30 seconds."""
+PROCESS_EXIT_POLL_SECONDS: Final = 10.0
+"""Interval at which pods are polled for process exits. Idle pods live for 30 seconds."""
 
 Json = Mapping[str, Any]
 
 RESTART_SECONDS: Final = 300.0
 """Longest time that Kubernetes waits before it starts a container again."""
-APPEARS_SECONDS: Final = 3.0
-"""Time until an end is in a pod's status: the kubelet looks every second."""
+STATUS_DELAY_SECONDS: Final = 3.0
+"""Time until an exit appears in a pod's status. The kubelet polls every second."""
 _PAUSE_SECONDS: Final = 0.2
-_REMEMBERED: Final = datetime.timedelta(days=1)
-_EACH: Final = 16
-"""Ends that are remembered of one function."""
-_SERVICE: Final = "serving.knative.dev/service"
+_RETENTION: Final = datetime.timedelta(days=1)
+_MAX_EXITS_PER_FUNCTION: Final = 16
+_SERVICE_LABEL: Final = "serving.knative.dev/service"
 
 
-class ProcessEnds:
-    """Remembers for a day how functions' processes ended, because their pods are gone after a minute.
+class ProcessExits:
+    """Retains function process exits for a day, because the pods are deleted after a minute.
 
-    `pods` reads the pods of a function, or of all, and raises DependencyUnavailable. Thread-safe.
+    `pods` lists the pods of one function or of all, and raises DependencyUnavailable. Thread-safe.
     """
 
     def __init__(self, pods: Callable[[FunctionId | None], Iterable[Json]], system: System = REAL) -> None:
         self._system = system
         self._pods = pods
-        self._ends: dict[str, deque[ProcessEnd]] = {}
+        self._exits: dict[str, deque[ProcessExit]] = {}
         self._lock = system.lock()
 
-    def round(self, ended: Callable[[], bool]) -> int:
-        """Read all pods, and return the number of functions with an end."""
-        self._note(self._pods(None))
-        oldest = self._system.now() - _REMEMBERED
+    def run_once(self, should_stop: Callable[[], bool]) -> int:
+        """Read all pods, and return the number of functions with a recorded exit."""
+        self._record(self._pods(None))
+        oldest = self._system.now() - _RETENTION
         with self._lock:
-            self._ends = {name: ends for name, ends in self._ends.items() if ends[-1].at > oldest}
-            return len(self._ends)
+            self._exits = {name: exits for name, exits in self._exits.items() if exits[-1].at > oldest}
+            return len(self._exits)
 
     def wait(
-        self, function: FunctionId, since: datetime.datetime, seconds: float = APPEARS_SECONDS
-    ) -> ProcessEnd | None:
-        """Return a function's last end since a time, once Kubernetes knows it; None if it does not."""
+        self, function: FunctionId, since: datetime.datetime, seconds: float = STATUS_DELAY_SECONDS
+    ) -> ProcessExit | None:
+        """Wait until Kubernetes reports an exit after `since`, and return the latest one or None."""
         deadline = self._system.monotonic() + seconds
         while True:
             try:
                 pods = list(self._pods(function))
             except DependencyUnavailable:
                 pods = []
-            self._note(pods)
-            found = last_end(pods, since)
-            if found or self._system.monotonic() + _PAUSE_SECONDS > deadline:
-                return found
+            self._record(pods)
+            last_exit = last_container_exit(pods, since)
+            if last_exit or self._system.monotonic() + _PAUSE_SECONDS > deadline:
+                return last_exit
             self._system.sleep(_PAUSE_SECONDS)
 
-    def before(self, name: str, moment: datetime.datetime, revision: str = "") -> ProcessEnd | None:
-        """Return the last known end up to a time; `name` is that of the function's Kubernetes objects.
+    def last_before(self, name: str, until: datetime.datetime, revision: str = "") -> ProcessExit | None:
+        """Return the last known exit up to a time. `name` is the function's Kubernetes name.
 
-        With `revision` those of other Knative revisions do not count.
+        If `revision` is set, exits of other Knative revisions are ignored.
         """
         with self._lock:
-            known = [end for end in self._ends.get(name, ()) if end.at <= moment]
-        return max((end for end in known if revision in ("", end.revision)), default=None)
+            exits = [end for end in self._exits.get(name, ()) if end.at <= until]
+        return max((end for end in exits if revision in ("", end.revision)), default=None)
 
     def count(self, name: str, since: datetime.datetime) -> int:
-        """Return how many ends are known since a time; `name` is that of the function's objects."""
+        """Return the number of known exits since a time. `name` is the function's Kubernetes name."""
         with self._lock:
-            return sum(end.at >= since for end in self._ends.get(name, ()))
+            return sum(end.at >= since for end in self._exits.get(name, ()))
 
-    def _note(self, pods: Iterable[Json]) -> None:
+    def _record(self, pods: Iterable[Json]) -> None:
         with self._lock:
             for pod in pods:
-                name = pod["metadata"].get("labels", {}).get(_SERVICE, "")
+                name = pod["metadata"].get("labels", {}).get(_SERVICE_LABEL, "")
                 with Isolated("failed to parse a pod status", kl_pod=pod["metadata"].get("name", "")):
-                    for end in ends(pod):
-                        known = self._ends.setdefault(name, deque(maxlen=_EACH))
-                        if end.at not in [one.at for one in known]:
-                            known.append(end)
+                    for end in process_exits(pod):
+                        exits = self._exits.setdefault(name, deque(maxlen=_MAX_EXITS_PER_FUNCTION))
+                        if end.at not in [recorded.at for recorded in exits]:
+                            exits.append(end)
 
 
-# Calls functions: through the Broker, or directly if the sender waits for the response.
+# Invokes functions through the Broker, or directly if the sender waits for the response.
 
-CALLS: Final = 32
-"""Maximum number of direct calls of one function at one time; each holds a thread that only waits."""
-STARTS: Final = 8
-"""Maximum number of calls that are sent to the Broker at one time."""
-MAX_STARTS: Final = 256
-"""Maximum number of calls that are sent to the Broker or wait for it; further ones are refused."""
+MAX_CONCURRENT_INVOCATIONS: Final = 32
+"""Maximum concurrent direct invocations of one function. Each holds an idle thread."""
+MAX_CONCURRENT_PUBLISHES: Final = 8
+"""Maximum number of invocations that are published to the Broker concurrently."""
+MAX_QUEUED_PUBLISHES: Final = 256
+"""Maximum number of invocations being published or queued. Further ones are rejected."""
 
 MARGIN_SECONDS: Final = 0.5
 """Extra wait for a response beyond the function's own time limit, so that the function's own timeout error
@@ -241,15 +253,16 @@ class FunctionClient(Protocol):
     """HTTP client for running functions."""
 
     def call(
-        self, name: str, message: Message, seconds: float, most_bytes: int = MAX_ANSWER_BYTES
+        self, name: str, message: Message, seconds: float, max_bytes: int = MAX_RESPONSE_BYTES
     ) -> FunctionResponse | None:
         """Post to a function by the name of its Kubernetes objects; None: no response in time.
 
-        Raises ResponseWithheld, CallBrokenOff, and DependencyUnavailable if the function was not reached.
+        Raises ResponseWithheld, InvocationInterrupted, and DependencyUnavailable if the function was not
+        reached.
         """
 
-    def obstacle(self, name: str, path: str) -> str:
-        """Return why no request reaches a function by its gateway; empty if they arrive. Calls no handler."""
+    def unreachable_reason(self, name: str, path: str) -> str:
+        """Return why the gateway cannot reach a function, or an empty string. Runs no handler."""
 
     def probe(self, name: str, headers: Mapping[str, str]) -> int:
         """Return the status with which a function responds to `GET /`.
@@ -258,132 +271,158 @@ class FunctionClient(Protocol):
         """
 
     def close(self) -> None:
-        """Release connections; further calls fail."""
+        """Release connections. Later invocations fail."""
 
 
-class DurableCalls(Protocol):
-    """Begins runs of durable functions."""
+class DurableInvoker(Protocol):
+    """Starts runs of durable functions."""
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
-        """Begin a run, and wait so long for its end. Raises PlatformError."""
+        """Start a run and wait up to `seconds` for it to end. Raises PlatformError."""
 
 
-class Caller:
-    """Calls functions. For one event loop. `find` reads a function's state and raises PlatformError.
+class Invoker:
+    """Invokes functions. For one event loop.
 
-    So does `require_trigger` while the Broker would lose a function's events.
+    `find_state` reads a function's state and raises PlatformError. `require_trigger` raises PlatformError
+    while the Broker would lose the function's events.
     """
 
     def __init__(
         self,
-        find: Callable[[FunctionId], FunctionState],
+        find_state: Callable[[FunctionId], FunctionState],
         broker: EventSink,
         functions: FunctionClient,
-        ends: ProcessEnds,
+        process_exits: ProcessExits,
         now: Callable[[], datetime.datetime],
         *,
         seconds: float,
-        durable: DurableCalls | None = None,
+        durable: DurableInvoker | None = None,
         require_trigger: Callable[[FunctionId], None] = lambda function: None,
         system: System = REAL,
     ) -> None:
-        self._find = find
+        self._find_state = find_state
         self._broker = broker
         self._functions = functions
-        self._ends = ends
+        self._process_exits = process_exits
         self._now = now
         self._durable = durable
         self._require_trigger = require_trigger
         self._seconds = seconds
         """Maximum wait of a sender."""
-        self._calls = InvocationSlots(CALLS, system)
-        self._nested_calls = InvocationSlots(CALLS, system)
+        self._slots = InvocationSlots(MAX_CONCURRENT_INVOCATIONS, system)
+        self._nested_slots = InvocationSlots(MAX_CONCURRENT_INVOCATIONS, system)
         """Slots for invocations by functions, whose own invocations hold the other slots meanwhile."""
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "invocations are being published", system)
+        self._publishers = BoundedExecutor(
+            MAX_CONCURRENT_PUBLISHES, MAX_QUEUED_PUBLISHES, "invocations are being published", system
+        )
 
-    async def take(self, call: Invocation) -> Reply:
-        """Return the function's response, or return once the Broker has accepted the call.
+    async def invoke(self, invocation: Invocation) -> Reply:
+        """Return the function's response, or return once the Broker has accepted the invocation.
 
         Raises PlatformError.
         """
-        if not call.waits:
-            return await self._starts.run(lambda: self._take(call), call.function.third_party_id)
-        slots = self._nested_calls if call.meta.is_nested else self._calls
-        return await slots.run(lambda: self._take(call), call.function)
+        if not invocation.waits:
+            return await self._publishers.run(
+                lambda: self._dispatch(invocation), invocation.function.third_party_id
+            )
+        slots = self._nested_slots if invocation.meta.is_nested else self._slots
+        return await slots.run(lambda: self._dispatch(invocation), invocation.function)
 
-    async def begin(self, call: Invocation) -> Reply:
-        """Begin the run of a durable function for an event that names it. Raises PlatformError."""
-        return await self._starts.run(lambda: self._begin(call), call.function.third_party_id)
+    async def start_durable_run(self, invocation: Invocation) -> Reply:
+        """Start a durable run for an event that names the function. Raises PlatformError."""
+        return await self._publishers.run(
+            lambda: self._start_durable_run(invocation), invocation.function.third_party_id
+        )
 
     def close(self) -> None:
-        """Accept no more calls."""
-        self._calls.close()
-        self._nested_calls.close()
-        self._starts.close()
+        """Stop accepting invocations."""
+        self._slots.close()
+        self._nested_slots.close()
+        self._publishers.close()
         self._functions.close()
         self._broker.close()
 
-    def _begin(self, call: Invocation) -> Reply:
-        state = self._find(call.function)
+    def _start_durable_run(self, invocation: Invocation) -> Reply:
+        state = self._find_state(invocation.function)
         require_deployment(state)
-        if not (self._durable and state.is_durable):  # sent on, the event could come back here
+        if not (self._durable and state.is_durable):  # if forwarded, the event could loop back here
             raise FunctionNotReady(
-                f"{call.function} is no longer durable, and its Trigger has not been updated yet"
+                f"{invocation.function} is no longer durable, and its Trigger has not been updated yet"
             )
-        return self._durable.call(call, state, 0)
+        return self._durable.call(invocation, state, 0)
 
-    def _take(self, call: Invocation) -> Reply:
-        state = self._find(call.function)
+    def _dispatch(self, invocation: Invocation) -> Reply:
+        state = self._find_state(invocation.function)
         require_deployment(state)
-        if call.waits and state.rollout and state.rollout.has_failed:
-            said = f"{call.function} is not healthy"
-            raise FunctionBroken(f"{said}: {state.rollout.failure}", public=said)
-        if call.meta.dry_run:
-            return nothing_planned(f"{call.meta.type} would invoke {call.function} without changing it")
+        if invocation.waits and state.rollout and state.rollout.has_failed:
+            summary = f"{invocation.function} is not healthy"
+            raise FunctionBroken(f"{summary}: {state.rollout.failure}", public=summary)
+        if invocation.meta.dry_run:
+            return nothing_planned(
+                f"{invocation.meta.type} would invoke {invocation.function} without changing it"
+            )
         if self._durable and state.is_durable:
-            return self._durable.call(call, state, self._seconds if call.waits else 0)
-        return self._call(call, state) if call.waits else self._start(call, state.function.name)
+            return self._durable.call(invocation, state, self._seconds if invocation.waits else 0)
+        return (
+            self._invoke_directly(invocation, state)
+            if invocation.waits
+            else self._publish(invocation, state.function.name)
+        )
 
-    def _start(self, call: Invocation, name: str) -> Reply:
-        self._require_trigger(call.function)
+    def _publish(self, invocation: Invocation, name: str) -> Reply:
+        self._require_trigger(invocation.function)
         try:
-            self._broker.send(messages.start(call))
-        except EventRefused as error:
+            self._broker.send(messages.start_event(invocation))
+        except EventRejected as error:
             raise InvalidEvent(f"the Broker rejected the invocation: {error}") from error
         return Reply(
             status=ACCEPTED,
-            message=f"invocation of {call.function} queued",
-            fields={"service_name": name, "invocation_id": call.invocation_id},
+            message=f"invocation of {invocation.function} queued",
+            fields={"service_name": name, "invocation_id": invocation.invocation_id},
         )
 
-    def _call(self, call: Invocation, state: FunctionState) -> Reply:
+    def _invoke_directly(self, invocation: Invocation, state: FunctionState) -> Reply:
         name, now = state.function.name, self._now()
         latest = now + datetime.timedelta(seconds=self._seconds - MARGIN_SECONDS)
-        deadline = min(call.deadline or latest, latest)
+        deadline = min(invocation.deadline or latest, latest)
         seconds = max(0.0, (deadline - now).total_seconds())
-        answered = None
+        response = None
         try:
             if seconds:
-                request = messages.request(call, deadline)
-                answered = self._functions.call(name, request, seconds + MARGIN_SECONDS)
+                request = messages.direct_request(invocation, deadline)
+                response = self._functions.call(name, request, seconds + MARGIN_SECONDS)
         except ResponseWithheld as error:
-            return _answer(call, messages.withheld(call, name, str(error), self._now()))
-        except CallBrokenOff as error:
-            end = self._ends.wait(call.function, now)
-            why = f"the function exited during this invocation: {end.why}" if end else str(error)
-            return _answer(call, messages.broken_off(call, name, why, self._now()))
-        if answered and messages.has_no_revision(answered, state):
-            raise FunctionNotReady(f"{call.function} is not ready yet: no revision is serving traffic")
-        if answered is None:
+            return _to_reply(invocation, messages.withheld_error(invocation, name, str(error), self._now()))
+        except InvocationInterrupted as error:
+            process_exit = self._process_exits.wait(invocation.function, now)
+            reason = (
+                f"the function exited during this invocation: {process_exit.why}"
+                if process_exit
+                else str(error)
+            )
+            return _to_reply(invocation, messages.interrupted_error(invocation, name, reason, self._now()))
+        if response and messages.has_no_revision(response, state):
+            raise FunctionNotReady(f"{invocation.function} is not ready yet: no revision is serving traffic")
+        if response is None:
             since = now - datetime.timedelta(seconds=RESTART_SECONDS)
-            end = self._ends.wait(call.function, since, 0)
-            why = f"; it exited and has not restarted yet: {end.why}" if end and not end.is_back else ""
-            return _answer(call, messages.late(call, name, seconds, self._now(), why))
-        parts = (answered.status, answered.headers, answered.body)
-        # Only a response that is no event yet has to be parsed.
-        length = 0 if "ce-type" in answered.headers else len(answered.body)
-        return _answer(
-            call, long_messages.wait_for(length, messages.answered, call, name, *parts, self._now())
+            process_exit = self._process_exits.wait(invocation.function, since, 0)
+            reason = (
+                f"; it exited and has not restarted yet: {process_exit.why}"
+                if process_exit and not process_exit.is_back
+                else ""
+            )
+            return _to_reply(
+                invocation, messages.timeout_error(invocation, name, seconds, self._now(), reason)
+            )
+        response_fields = (response.status, response.headers, response.body)
+        # Only a response that is not yet a CloudEvent has to be parsed.
+        length = 0 if "ce-type" in response.headers else len(response.body)
+        return _to_reply(
+            invocation,
+            long_messages.run_blocking(
+                length, messages.response_as_event, invocation, name, *response_fields, self._now()
+            ),
         )
 
 
@@ -401,5 +440,7 @@ def require_deployment(state: FunctionState) -> Deployment:
     return state.deployment
 
 
-def _answer(call: Invocation, answer: FunctionAnswer) -> Reply:
-    return Reply(status="answered", message=f"{call.function} returned {answer.status}", answer=answer)
+def _to_reply(invocation: Invocation, response: ResponseEvent) -> Reply:
+    return Reply(
+        status="answered", message=f"{invocation.function} returned {response.status}", answer=response
+    )

@@ -1,14 +1,15 @@
-"""Starts functions with events that they ask for, whoever sent them.
+"""Delivers custom events to the functions that subscribe to them.
 
-Each function gets the event as its own start event, by its one Trigger, as for `invoke.async`. RabbitMQ's
-Broker cannot tell apart more than equal attributes, and a Trigger for each filter would keep a pod running.
-So one Trigger of the platform brings all events here, where one that nobody takes costs a look at its type.
+Each subscriber receives the event as its own start event, through its single Trigger, as for `invoke.async`.
+The RabbitMQ Broker filters only on equal attributes, and a Trigger per filter would keep a pod running. One
+platform Trigger therefore routes all events here. An event without subscribers costs only a check of its
+type.
 
-A function's answer that holds events of its handler comes here, too, and they are put into the Broker. If a
-caller has waited for the answer, these events start functions straight from here.
+Responses that contain events returned by a handler also arrive here, and their events are published to the
+Broker. If the caller waited for the response, those events are delivered directly from here.
 
-An event that nobody takes costs 0.2 ms of CPU time, or 1.5 ms where 500 functions compare more than its type.
-Events reach functions 1 ms later with 2,000 filters than with 200.
+An event without subscribers costs 0.2 ms of CPU time, or 1.5 ms if 500 functions filter on more than its
+type. Delivery takes 1 ms longer with 2,000 filters than with 200.
 """
 
 import base64
@@ -20,51 +21,58 @@ from typing import Any, Final, Protocol
 
 from automation import long_messages
 from automation.calls import subscribers as chains
-from automation.calls.messages import start_id
-from automation.calls.subscribers import Said, Subscribers, SubscriptionWatcher
-from automation.dead_letters.letters import Letter, explained, explanations, receive
+from automation.calls.messages import start_event_id
+from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
+from automation.dead_letters.letters import (
+    DeadLetter,
+    add_failure_attributes,
+    failure_attributes,
+    parse_dead_letter,
+)
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.field_readers import OWNER, shown, third_party_of
+from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
 from automation.events.http_binding import media_type
 from automation.events.model import (
+    CustomEvent,
     EventMeta,
-    ForeignEvent,
-    FunctionAnswer,
     FunctionDeploy,
     FunctionId,
     Invocation,
     JsonText,
+    ResponseEvent,
+    derive_event_id,
     encode,
-    identity,
-    text_of,
+    to_json_text,
 )
-from automation.events.parser import SERVED, is_foreign
+from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import NEWER
 from automation.outbox.cloudevents import Message, structured
-from automation.outbox.outbox import EventRefused, EventSink
+from automation.outbox.outbox import EventRejected, EventSink
 from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
 from state_storage.system import REAL, System
 
-_UNREACHED: Final = 424
-"""Status of the dead letter of a function that nothing reaches. One worth a retry would be sent again by
-itself, and be lost."""
-HOLDS_EVENTS: Final = "holdsevents"
-"""Extension attribute of answers whose body is an event, or a list of them."""
-STARTS: Final = 8
-"""Maximum number of events that are sent on at one time."""
-MAX_STARTS: Final = 256
-"""Maximum number of events that are sent on or wait for it; further ones come again."""
+_UNREACHABLE_STATUS: Final = 424
+"""Status of the dead letter for an unreachable function.
 
-_OWN: Final = frozenset({"specversion", "id", "source", "type", "subject", "time", "dataschema"})
-_RESTORED: Final = ("id", "source", "type", "subject")
-"""Attributes that the start event needs for itself; functions' wrappers restore them."""
+With a retryable status, it would be replayed automatically and lost.
+"""
+HOLDS_EVENTS: Final = "holdsevents"
+"""Extension attribute of responses whose body is an event or a list of events."""
+MAX_CONCURRENT_DELIVERIES: Final = 8
+"""Maximum number of events that are forwarded concurrently."""
+MAX_QUEUED_DELIVERIES: Final = 256
+"""Maximum number of events being forwarded or queued. The Broker redelivers further ones."""
+
+_CORE_ATTRIBUTES: Final = frozenset({"specversion", "id", "source", "type", "subject", "time", "dataschema"})
+_RESTORED_ATTRIBUTES: Final = ("id", "source", "type", "subject")
+"""Attributes that the start event overwrites. The runtime wrappers restore them."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Trace:
-    """What ties events together."""
+class TraceContext:
+    """The correlation ID and trace context that related events share."""
 
     correlation_id: str
     traceparent: str | None
@@ -79,18 +87,18 @@ class Trace:
         }
 
 
-class DeadLetters(Protocol):
-    """Keeps events until they are sent again."""
+class DeadLetterSink(Protocol):
+    """Stores events until they are replayed."""
 
-    def keep(self, headers: dict[str, str], body: bytes) -> None:
-        """Return once a letter is stored. Raises DependencyUnavailable, or EventRefused for good."""
+    def store(self, headers: dict[str, str], body: bytes) -> None:
+        """Store a dead letter. Raises DependencyUnavailable, or EventRejected on permanent rejection."""
 
     def close(self) -> None:
         """Release connections."""
 
 
-class ForeignEvents:
-    """Hands events on to the functions that take them. For one event loop."""
+class CustomEventRouter:
+    """Forwards events to their subscribers. For one event loop."""
 
     def __init__(
         self,
@@ -98,7 +106,7 @@ class ForeignEvents:
         broker: EventSink,
         watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
-        dead_letters: DeadLetters | None = None,
+        dead_letters: DeadLetterSink | None = None,
         system: System = REAL,
     ) -> None:
         self._subscribers = subscribers
@@ -106,304 +114,338 @@ class ForeignEvents:
         self._watcher = watcher
         self._triggers = triggers
         self._dead_letters = dead_letters
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are being delivered to functions", system)
+        self._deliveries = BoundedExecutor(
+            MAX_CONCURRENT_DELIVERIES,
+            MAX_QUEUED_DELIVERIES,
+            "events are being delivered to functions",
+            system,
+        )
 
-    def is_wanted(self, event_type: str, *, holds_events: bool) -> bool:
+    def may_have_subscribers(self, event_type: str, *, holds_events: bool) -> bool:
         """Return whether an event is worth reading. Raises DependencyUnavailable."""
-        self._watcher.require()
-        return holds_events or self._subscribers.may_take(event_type)
+        self._watcher.require_loaded()
+        return holds_events or self._subscribers.may_match(event_type)
 
-    def takers(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
-        """Return the functions that an event starts. Raises DependencyUnavailable."""
-        self._watcher.require()
-        return self._subscribers.of(attributes)
+    def subscribers_of(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
+        """Return the subscribers of an event. Raises DependencyUnavailable."""
+        self._watcher.require_loaded()
+        return self._subscribers.matching(attributes)
 
-    def of_others(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
-        """Return the functions that an event would start if it were of their third party."""
-        return self._subscribers.of_others(attributes)
+    def subscribers_in_other_tenants(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
+        """Return the functions that would receive the event if it belonged to their tenant."""
+        return self._subscribers.matching_in_other_tenants(attributes)
 
-    def refusal(self, attributes: Mapping[str, Any]) -> InvalidEvent:
-        """Return the error for an event that nobody takes. It names types of its own third party only."""
-        return untaken(attributes["type"], self._subscribers.types_of(third_party_of(attributes)))
+    def no_subscriber_error(self, attributes: Mapping[str, Any]) -> InvalidEvent:
+        """Return the error for an event without subscribers. It names only its own tenant's types."""
+        return unsubscribed_type_error(attributes["type"], self._subscribers.types_of(tenant_of(attributes)))
 
-    def foresee(self, event: FunctionDeploy) -> list[str]:
-        """Return for a plan who else takes a function's events, and who its answers, once it is as planned.
+    def preview_routing(self, event: FunctionDeploy) -> list[str]:
+        """Describe for a plan who else subscribes to a function's input events and to its responses.
 
-        Raises InvalidEvent if functions would start each other in a circle that none of them asks for.
+        Raises InvalidEvent if the functions would form a cycle that none of them allows.
         """
-        said, wanted = dict(self._subscribers.said), event.configuration
-        now = said.get(event.function, Said())
-        said[event.function] = Said(
-            wanted.on if "on" in event.said else now.on,
-            wanted.answers if "answers" in event.said else now.answers,
+        subscriptions, configuration = dict(self._subscribers.subscriptions), event.configuration
+        current = subscriptions.get(event.function, Subscription())
+        subscriptions[event.function] = Subscription(
+            configuration.on if "on" in event.said else current.on,
+            configuration.answers if "answers" in event.said else current.answers,
         )
-        if not said[event.function].answers and not event.meta.dry_run:
-            return []  # who starts nobody closes no circle
-        links = {function: chains.link(*each) for function, each in said.items()}
-        chains.refuse_circle(event.function, links)
-        return chains.told(event.function, links) if event.meta.dry_run else []
+        if not subscriptions[event.function].answers and not event.meta.dry_run:
+            return []  # a function that emits no events cannot close a cycle
+        links = {
+            function: chains.parse_event_types(*subscription)
+            for function, subscription in subscriptions.items()
+        }
+        chains.reject_cycle(event.function, links)
+        return chains.describe_routing(event.function, links) if event.meta.dry_run else []
 
-    def around(self, function: FunctionId) -> tuple[list[chains.Way], list[chains.Way]]:
-        """Return what starts a function, and what its answers start, as functions say now."""
-        return chains.around(
-            function, {one: chains.link(*said) for one, said in self._subscribers.said.items()}
+    def connections(self, function: FunctionId) -> tuple[list[chains.EventRoute], list[chains.EventRoute]]:
+        """Return the current event routes into and out of a function."""
+        return chains.routes_of(
+            function,
+            {
+                other: chains.parse_event_types(*subscription)
+                for other, subscription in self._subscribers.subscriptions.items()
+            },
         )
 
-    async def take(self, event: Letter, trace: Trace) -> list[FunctionId]:
-        """Return the functions that an event starts, once the Broker has all that follows from it.
+    async def route(self, event: DeadLetter, trace: TraceContext) -> list[FunctionId]:
+        """Publish everything that follows from an event, and return its subscribers.
 
-        An event that comes again leads to events with the same ids. Raises PlatformError.
+        A redelivered event produces events with the same IDs. Raises PlatformError.
         """
-        functions = self.takers(event.attributes)
+        functions = self.subscribers_of(event.attributes)
         if functions or HOLDS_EVENTS in event.attributes:
-            await self._starts.run(lambda: self._hand_on(event, functions, trace))
+            await self._deliveries.run(lambda: self._fan_out(event, functions, trace))
         return functions
 
-    async def take_answer(self, call: Invocation, answer: FunctionAnswer) -> None:
-        """Start the functions that take the events of an answer to a waiting caller. Raises PlatformError."""
-        trace = Trace(
-            correlation_id=call.correlation_id,
-            traceparent=answer.headers.get("ce-traceparent") or call.meta.traceparent,
-            tracestate=call.meta.tracestate,
+    async def route_response(self, invocation: Invocation, response: ResponseEvent) -> None:
+        """Route the events in the response to a synchronous invocation. Raises PlatformError."""
+        trace = TraceContext(
+            correlation_id=invocation.correlation_id,
+            traceparent=response.headers.get("ce-traceparent") or invocation.meta.traceparent,
+            tracestate=invocation.meta.tracestate,
         )
-        for event in await long_messages.run(len(answer.body), events_of, answer, trace):
-            await self.take(event, trace)
+        for event in await long_messages.run(len(response.body), events_in_response, response, trace):
+            await self.route(event, trace)
 
-    async def publish(self, event: ForeignEvent) -> None:
-        """Put an event into the Broker. Raises PlatformError."""
+    async def publish(self, event: CustomEvent) -> None:
+        """Publish an event to the Broker. Raises PlatformError."""
         meta = event.meta
-        trace = Trace(
+        trace = TraceContext(
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
         )
-        said = {**event.attributes, **trace.attributes(), "data": event.payload}
+        attributes = {**event.attributes, **trace.attributes(), "data": event.payload}
 
         def send() -> None:
             self._triggers.require_subscriptions()
-            self._send([structured(said)])
+            self._send([structured(attributes)])
 
-        await self._starts.run(send)
+        await self._deliveries.run(send)
 
     def close(self) -> None:
         """Accept no more events."""
         self._watcher.close()
-        self._starts.close()
+        self._deliveries.close()
 
-    def _hand_on(self, event: Letter, functions: list[FunctionId], trace: Trace) -> None:
-        """Send an event to its takers, or to none of them: who has it must not get it again.
+    def _fan_out(self, event: DeadLetter, functions: list[FunctionId], trace: TraceContext) -> None:
+        """Send an event to all subscribers or to none, so that a redelivery causes no duplicates.
 
-        One that nothing has reached for long does not hold up the others: its event becomes a dead letter.
+        A subscriber that has long been unreachable does not block the others. Its event becomes a dead
+        letter.
         """
         if HOLDS_EVENTS in event.attributes:
             self._triggers.require_subscriptions()
-        held = {one: found for one in functions if (found := self._triggers.held(one))}
-        is_for_others = len(held) < len(functions) or HOLDS_EVENTS in event.attributes
-        for function, found in held.items():
-            if not (found.is_cut_off and is_for_others and self._dead_letters):
-                self._triggers.require(function)
-        for function, found in held.items():
-            self._keep(start(function, event.attributes, _content(event), trace), found.why)
-        self._send(following(event, [one for one in functions if one not in held], trace))
+        blocked = {
+            subscriber: problem
+            for subscriber in functions
+            if (problem := self._triggers.check_delivery_cached(subscriber))
+        }
+        has_other_targets = len(blocked) < len(functions) or HOLDS_EVENTS in event.attributes
+        for function, problem in blocked.items():
+            if not (problem.is_cut_off and has_other_targets and self._dead_letters):
+                self._triggers.require_ready(function)
+        for function, problem in blocked.items():
+            self._dead_letter(start_event(function, event.attributes, _content(event), trace), problem.why)
+        self._send(
+            outgoing_events(
+                event, [subscriber for subscriber in functions if subscriber not in blocked], trace
+            )
+        )
 
-    def _keep(self, message: Message, why: str) -> None:
+    def _dead_letter(self, message: Message, reason: str) -> None:
         assert self._dead_letters is not None
-        told = explanations(_UNREACHED, "", encode({"error": why}))
+        error_attributes = failure_attributes(_UNREACHABLE_STATUS, "", encode({"error": reason}))
         try:
-            self._dead_letters.keep(*explained({"content-type": message.content_type}, message.body, told))
-        except EventRefused as error:
-            raise DependencyUnavailable(f"{why}; the event could not be stored either: {error}") from error
+            self._dead_letters.store(
+                *add_failure_attributes(
+                    {"content-type": message.content_type}, message.body, error_attributes
+                )
+            )
+        except EventRejected as error:
+            raise DependencyUnavailable(f"{reason}; the event could not be stored either: {error}") from error
 
     def _send(self, messages: Iterable[Message]) -> None:
         for message in messages:
             try:
                 self._broker.send(message)
-            except EventRefused as error:
+            except EventRejected as error:
                 raise InvalidEvent(f"the Broker rejected the event: {error}") from error
 
 
-def untaken(event_type: str, known: Iterable[str] = ()) -> InvalidEvent:
-    """Return the error for an event that starts nothing; `known` are types that start something."""
-    ours = [name for name in SERVED if name.endswith(f".{event_type}")]
-    near = ours[:3] or difflib.get_close_matches(event_type, known, n=3)
-    meant = f" (did you mean {' or '.join(near)}?)" if near else ""
-    said = f"type: no function subscribes to {shown(event_type)}"
+def unsubscribed_type_error(event_type: str, subscribed_types: Iterable[str] = ()) -> InvalidEvent:
+    """Return the error for an event without subscribers, with suggestions of similar types."""
+    platform_types = [name for name in ACCEPTED_TYPES if name.endswith(f".{event_type}")]
+    similar = platform_types[:3] or difflib.get_close_matches(event_type, subscribed_types, n=3)
+    suggestion = f" (did you mean {' or '.join(similar)}?)" if similar else ""
+    summary = f"type: no function subscribes to {format_value(event_type)}"
     remedy = "; the event was not published; to subscribe, add the type to spec.on in function.yaml"
-    return InvalidEvent(said + meant + remedy, public=None if ours else said + remedy)
+    return InvalidEvent(summary + suggestion + remedy, public=None if platform_types else summary + remedy)
 
 
-def following(event: Letter, functions: Iterable[FunctionId], trace: Trace) -> Iterator[Message]:
-    """Yield the events that a function has answered with, and those that start functions.
+def outgoing_events(
+    event: DeadLetter, functions: Iterable[FunctionId], trace: TraceContext
+) -> Iterator[Message]:
+    """Yield the events that a function returned, and the start events for subscribers.
 
     Raises InvalidEvent.
     """
     if HOLDS_EVENTS in event.attributes:
-        yield from answered_events(event, trace)
+        yield from returned_events(event, trace)
     content = _content(event) if functions else {}
     for function in functions:
-        yield start(function, event.attributes, content, trace)
+        yield start_event(function, event.attributes, content, trace)
 
 
-def start(
-    function: FunctionId, attributes: Mapping[str, str], content: Mapping[str, Any], trace: Trace
+def start_event(
+    function: FunctionId, attributes: Mapping[str, str], content: Mapping[str, Any], trace: TraceContext
 ) -> Message:
-    """Return the event for the function's Trigger, with what the original one was."""
-    beside = {name: value for name, value in attributes.items() if name not in _OWN}
+    """Return the event for the function's Trigger, including the original event's attributes."""
+    extensions = {name: value for name, value in attributes.items() if name not in _CORE_ATTRIBUTES}
     return structured(
         {
-            **beside,
+            **extensions,
             chains.HOPS: chains.next_hop(function, attributes),
-            "id": start_id(function, attributes["source"], attributes["id"]),
+            "id": start_event_id(function, attributes["source"], attributes["id"]),
             "type": START_EVENT,
             "source": start_source(function.third_party_id),
             "subject": function.parser_id,
             "time": attributes.get("time"),
             "dataschema": attributes.get("dataschema"),
             **trace.attributes(),
-            "invocation": json.dumps({name: attributes.get(name) for name in _RESTORED}),
+            "invocation": json.dumps({name: attributes.get(name) for name in _RESTORED_ATTRIBUTES}),
             **content,
         }
     )
 
 
-def holds_events(answer: FunctionAnswer) -> bool:
-    """Return whether a function's answer holds events, or is one of a type of its own."""
-    return f"ce-{HOLDS_EVENTS}" in answer.headers or is_foreign(answer.headers.get("ce-type"))
+def contains_events(response: ResponseEvent) -> bool:
+    """Return whether a function's response contains events, or is itself a custom event."""
+    return f"ce-{HOLDS_EVENTS}" in response.headers or is_custom_type(response.headers.get("ce-type"))
 
 
 def are_events(result: Any) -> bool:
     """Return whether a handler's result is an event, or a list of them; functions' wrappers ask the same."""
     events = result if isinstance(result, list) else [result]
     return bool(events) and all(
-        isinstance(each, dict) and each.get("specversion") == "1.0" and each.get("type") for each in events
+        isinstance(event, dict) and event.get("specversion") == "1.0" and event.get("type")
+        for event in events
     )
 
 
-def events_of(answer: FunctionAnswer, trace: Trace) -> list[Letter]:
-    """Return the events that an answer holds, or is. Raises InvalidEvent."""
-    letter = receive(answer.headers.items(), answer.body)
-    if HOLDS_EVENTS not in letter.attributes:
-        return [letter]
-    messages = answered_events(letter, trace)
-    return [receive([("content-type", each.content_type)], each.body) for each in messages]
+def events_in_response(response: ResponseEvent, trace: TraceContext) -> list[DeadLetter]:
+    """Return the events in a response, or the response itself as an event. Raises InvalidEvent."""
+    event = parse_dead_letter(response.headers.items(), response.body)
+    if HOLDS_EVENTS not in event.attributes:
+        return [event]
+    messages = returned_events(event, trace)
+    return [parse_dead_letter([("content-type", message.content_type)], message.body) for message in messages]
 
 
-def answered_events(answer: Letter, trace: Trace) -> list[Message]:
-    """Return the events that a handler has answered with. Raises InvalidEvent."""
+def returned_events(response: DeadLetter, trace: TraceContext) -> list[Message]:
+    """Return the events that a handler returned. Raises InvalidEvent."""
     try:
-        document = json.loads(answer.body)
-        found = (document["data"] if answer.structured else document)["result"]["body"]
+        document = json.loads(response.body)
+        body = (document["data"] if response.structured else document)["result"]["body"]
     except (ValueError, TypeError, KeyError):
         raise InvalidEvent(f"a response with {HOLDS_EVENTS} must have its events in result.body") from None
-    events = found if isinstance(found, list) else [found]
-    return [_answered(event, at, answer.attributes, trace) for at, event in enumerate(events)]
+    events = body if isinstance(body, list) else [body]
+    return [_complete_event(event, index, response.attributes, trace) for index, event in enumerate(events)]
 
 
-def _answered(event: Any, at: int, answer: Mapping[str, str], trace: Trace) -> Message:
+def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: TraceContext) -> Message:
     event_type = event.get("type") if isinstance(event, dict) else None
-    if not event_type or not is_foreign(event_type):
+    if not event_type or not is_custom_type(event_type):
         raise InvalidEvent(
-            f"type: {shown(event_type)} is not allowed in a function's response; allowed: custom event types"
+            f"type: {format_value(event_type)} is not allowed in a function's response; allowed: custom event types"
         )
-    made = {
-        "id": identity(answer["source"], answer["source"], answer["id"], f"{at} {event_type}"),
-        "source": answer["source"],
-        "time": answer.get("time"),
+    defaults = {
+        "id": derive_event_id(
+            response["source"], response["source"], response["id"], f"{index} {event_type}"
+        ),
+        "source": response["source"],
+        "time": response.get("time"),
         **({"datacontenttype": "application/json"} if "data" in event else {}),
     }
-    said = {name: value for name, value in event.items() if value is not None}
-    whose = {name: answer.get(name) for name in (OWNER, chains.HOPS, "causationid")}
-    return structured({**made, **said, **whose, **trace.attributes()})
+    explicit = {name: value for name, value in event.items() if value is not None}
+    inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, chains.HOPS, "causationid")}
+    return structured({**defaults, **explicit, **inherited, **trace.attributes()})
 
 
-def _content(event: Letter) -> dict[str, Any]:
-    """Return an event's data with its type.
+def _content(event: DeadLetter) -> dict[str, Any]:
+    """Return an event's data with its content type.
 
-    It is never parsed and written into the start event as it is: what is no JSON could pass for attributes.
+    Binary-mode data is base64-encoded, never embedded as it is, because invalid JSON could inject attributes
+    into the start event.
     """
     if not event.structured:
-        kind = event.content_type or "application/json"
+        content_type = event.content_type or "application/json"
         data = {"data_base64": base64.b64encode(event.body).decode()} if event.body else {}
-        return {"datacontenttype": kind, **data}
+        return {"datacontenttype": content_type, **data}
     document = json.loads(event.body)
-    kept = {name: document[name] for name in ("data", "data_base64") if document.get(name) is not None}
-    return {"datacontenttype": document.get("datacontenttype") or "application/json", **kept}
+    data_fields = {name: document[name] for name in ("data", "data_base64") if document.get(name) is not None}
+    return {"datacontenttype": document.get("datacontenttype") or "application/json", **data_fields}
 
 
-# Reads the events that name a durable function, as calls that begin runs.
+# Converts events that name a durable function into invocations that start runs.
 #
-# They come to the service, which calls the handler with a run's history and with the event's data as the
-# input. So data reaches the handler as data, whatever it looks like, and no pod has to start only to hand an
-# event on.
+# The control plane receives these events, and invokes the handler with the run's history and the event's data
+# as input. The data therefore reaches the handler as data, whatever it contains, and no pod has to start only
+# to forward an event.
 
 _JSON: Final = "application/json"
 
 
-def call_of(event: Letter, meta: EventMeta) -> Invocation:
-    """Return the call that an event stands for; `meta` has the request's ids. Raises InvalidEvent.
+def to_invocation(event: DeadLetter, meta: EventMeta) -> Invocation:
+    """Convert an event to an invocation. `meta` has the request's IDs. Raises InvalidEvent.
 
-    Functions' wrappers make the same call of it (`runtimes/*/wrapper/durable`), so an event that comes both
-    ways begins one run.
+    The runtime wrappers (`runtimes/*/wrapper/durable`) derive the same invocation, so an event that arrives
+    both ways starts one run.
     """
     attributes = event.attributes
-    function, said = _function(attributes), _original(attributes)
+    function, original = _target_function(attributes), _original_attributes(attributes)
     try:
         payload, is_bytes = _payload(event)
     except ValueError as error:
         raise InvalidEvent(f"cannot read the event data: {error}") from error
-    own = {name: str(said.get(name) or attributes[name]) for name in ("id", "source", "type")}
-    about = {"type": own["type"], "subject": said.get("subject") or ""}
-    metadata = said.get("metadata")
+    identifiers = {name: str(original.get(name) or attributes[name]) for name in ("id", "source", "type")}
+    event_info = {"type": identifiers["type"], "subject": original.get("subject") or ""}
+    metadata = original.get("metadata")
     return Invocation(
-        meta=replace(meta, id=own["id"], source=own["source"], type=f"{NEWER}invoke.async"),
+        meta=replace(meta, id=identifiers["id"], source=identifiers["source"], type=f"{NEWER}invoke.async"),
         function=function,
         waits=False,
         payload=payload,
         is_bytes=is_bytes,
-        invocation_id=identity(str(function), own["source"], own["id"], "invocation"),
+        invocation_id=derive_event_id(str(function), identifiers["source"], identifiers["id"], "invocation"),
         correlation_id=meta.correlation_id,
-        metadata={**(metadata if isinstance(metadata, dict) else {}), "event": about},
+        metadata={**(metadata if isinstance(metadata, dict) else {}), "event": event_info},
     )
 
 
-def _function(attributes: Mapping[str, str]) -> FunctionId:
+def _target_function(attributes: Mapping[str, str]) -> FunctionId:
     """Return the function that source and subject name."""
-    kind, source, parser = (attributes.get(name, "") for name in ("type", "source", "subject"))
-    third_party = source.removeprefix(start_source(""))
-    if kind != START_EVENT or not third_party or third_party == source or not parser:
+    event_type, source, function_name = (attributes.get(name, "") for name in ("type", "source", "subject"))
+    tenant = source.removeprefix(start_source(""))
+    if event_type != START_EVENT or not tenant or tenant == source or not function_name:
         raise InvalidEvent(
-            f"{shown(kind)} from {shown(source)} for {shown(parser)} does not identify a function; "
+            f"{format_value(event_type)} from {format_value(source)} for {format_value(function_name)} does not identify a function; "
             f"allowed: {START_EVENT} from {start_source('TENANT')}, with the function name as the subject"
         )
-    return FunctionId(third_party, parser)
+    return FunctionId(tenant, function_name)
 
 
-def _original(attributes: Mapping[str, str]) -> Mapping[str, Any]:
-    """Return what the event was before it took the function's address; itself if it always had that."""
+def _original_attributes(attributes: Mapping[str, str]) -> Mapping[str, Any]:
+    """Return the event's attributes from before it was addressed to the function."""
     try:
-        said = json.loads(attributes["invocation"]) if "invocation" in attributes else attributes
+        original = json.loads(attributes["invocation"]) if "invocation" in attributes else attributes
     except ValueError:
-        said = None
-    if not isinstance(said, Mapping):
+        original = None
+    if not isinstance(original, Mapping):
         raise InvalidEvent("the invocation attribute is not a JSON object")
-    return said
+    return original
 
 
-def _payload(event: Letter) -> tuple[JsonText | None, bool]:
-    """Return the data as JSON, and whether it is a text with bytes in base64. Raises ValueError."""
-    body, kind = event.body, event.content_type
+def _payload(event: DeadLetter) -> tuple[JsonText | None, bool]:
+    """Return the data as JSON, and whether it is a base64 string of bytes. Raises ValueError."""
+    body, content_type = event.body, event.content_type
     if event.structured:
         document = json.loads(body)
         if document.get("data_base64") is None:
-            return _text_of(document.get("data")), False
-        body, kind = base64.b64decode(document["data_base64"], validate=True), document.get("datacontenttype")
-    kind = media_type(kind or _JSON)
+            return _optional_json(document.get("data")), False
+        body, content_type = (
+            base64.b64decode(document["data_base64"], validate=True),
+            document.get("datacontenttype"),
+        )
+    content_type = media_type(content_type or _JSON)
     if not body:
         return None, False
-    if kind == _JSON or kind.endswith("+json"):
-        return _text_of(json.loads(body)), False
-    if kind.startswith("text/"):
-        return text_of(body.decode()), False
-    return text_of(base64.b64encode(body).decode()), True
+    if content_type == _JSON or content_type.endswith("+json"):
+        return _optional_json(json.loads(body)), False
+    if content_type.startswith("text/"):
+        return to_json_text(body.decode()), False
+    return to_json_text(base64.b64encode(body).decode()), True
 
 
-def _text_of(data: Any) -> JsonText | None:
-    return None if data is None else text_of(data)
+def _optional_json(data: Any) -> JsonText | None:
+    return None if data is None else to_json_text(data)

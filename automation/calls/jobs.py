@@ -1,4 +1,4 @@
-"""Runs of functions as Jobs: asked for, given their turns, and recorded as they end."""
+"""Runs functions as Kubernetes Jobs: creates and queues the Jobs, and records their results."""
 
 import datetime
 import json
@@ -8,32 +8,38 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from automation import untrusted_json
 from automation.calls.calls import require_deployment
-from automation.calls.messages import FAILS, request
+from automation.calls.messages import MIN_ERROR_STATUS, direct_request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
-from automation.events.configuration import JobChanges, JobLimits, cores, octets
-from automation.events.model import FunctionId, Invocation, JobStart, Reply, text_of
+from automation.events.configuration import JobChanges, JobLimits, parse_cpu, parse_memory
+from automation.events.model import FunctionId, Invocation, JobStart, Reply, to_json_text
 from automation.events.types import NEWER
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.pods import has_silent_pod, is_over, job_end, last_end, waits
+from automation.functions.pods import (
+    has_unreachable_pod,
+    is_over,
+    job_end,
+    last_container_exit,
+    scheduling_wait_message,
+)
 from automation.functions.program import function_args
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import FunctionState
-from automation.periodic_tasks import Isolated, ReplicaTurn, ScanCursor
+from automation.periodic_tasks import Isolated, TaskCursor, TaskLease
 from automation.runs.list import RunStore
 from automation.runs.record import (
-    ANSWERED,
-    ASKED,
-    BEGUN,
     CANCELLED,
+    FAILURE_RESPONSE,
+    REQUESTED,
     RUNNING,
+    STARTED,
     SUCCEEDED,
     WAITING,
-    Cause,
     Entry,
     Run,
+    TriggeringEvent,
     run_id,
 )
-from automation.settings import AutomationSettings, Limits
+from automation.settings import AutomationSettings, BuildLimits
 from components.manifests import job_run
 from components.manifests.function import CONTAINER, NUMBER
 from components.prices import CORE_HOUR, GIB_HOUR
@@ -42,152 +48,158 @@ from components.settings import approval_rules
 Json = Mapping[str, Any]
 
 
-# The Jobs of runs: how the cluster is asked for them, the queue in which they wait, and what they cost.
+# The cluster interface, queue and cost of Job runs.
 
 
-class RunCluster(Protocol):
-    """Creates, begins and reads Jobs. Every method but `close` raises DependencyUnavailable."""
+class JobCluster(Protocol):
+    """Creates, starts and reads Jobs. Every method except `close` raises DependencyUnavailable."""
 
     def create(self, job: Json) -> bool:
-        """Create a Job; return False if there is one of its name."""
+        """Create a Job. Return False if one with this name exists."""
 
     def jobs(self) -> Sequence[Json]:
         """Return the Jobs of all runs whose end is not recorded."""
 
     def pod(self, job: str) -> Json | None:
-        """Return the pod of a Job; None if there is none, or none any more."""
+        """Return the pod of a Job, or None if it has none."""
 
-    def refusal(self, job: str) -> str:
-        """Return why the cluster last refused a Job's pod, such as its quota; empty if it did not."""
+    def rejection_reason(self, job: str) -> str:
+        """Return why the cluster last rejected a Job's pod, such as a quota, or an empty string."""
 
-    def begin(self, job: str) -> bool:
-        """Let a waiting Job begin; return False if there is none any more."""
+    def resume(self, job: str) -> bool:
+        """Resume a suspended Job. Return False if it no longer exists."""
 
-    def settle(self, job: str) -> None:
-        """Note that a Job's end is recorded, so that Kubernetes may delete it an hour later."""
+    def mark_recorded(self, job: str) -> None:
+        """Mark a Job's result as recorded, so that Kubernetes deletes the Job an hour later."""
 
     def delete(self, job: str) -> None:
-        """Delete a Job with its pod; one that is gone is a success."""
+        """Delete a Job and its pod. A missing Job is not an error."""
 
-    def answer(self, pod: str) -> Json | None:
-        """Return the function's answer, with `status` and `body`; None if it gave none."""
+    def read_response(self, pod: str) -> Json | None:
+        """Return the function's response, with `status` and `body`, or None if there is none."""
 
-    def trials(self) -> Sequence[Json]:
-        """Return the Jobs of all trials."""
+    def replay_test_jobs(self) -> Sequence[Json]:
+        """Return the Jobs of all replay tests."""
 
-    def provide(self, config_map: Json) -> None:
-        """Create a ConfigMap, unless there is one of its name."""
+    def ensure_config_map(self, config_map: Json) -> None:
+        """Create a ConfigMap unless one with this name exists."""
 
     def report(self, pod: str) -> Json | None:
-        """Return the report of a trial; None if its pod has none."""
+        """Return a replay test's report, or None if its pod has none."""
 
     def close(self) -> None:
         """Release connections."""
 
 
-def run_queue(jobs: Iterable[Json], limits: Limits) -> BuildQueue:
+def run_queue(jobs: Iterable[Json], limits: BuildLimits) -> BuildQueue:
     """Return the runs whose Jobs have not ended."""
     return BuildQueue(
-        jobs=tuple(_job_of(job) for job in jobs if not job_end(job)), limits=limits, what="runs"
+        jobs=tuple(_to_queue_entry(job) for job in jobs if not job_end(job)), limits=limits, what="runs"
     )
 
 
 def cost_of(job: Json, end: datetime.datetime) -> float:
     """Return the price of a Job's resources from its start to its end, in US dollars."""
-    began = job["status"].get("startTime")
-    if not began:
+    start_time = job["status"].get("startTime")
+    if not start_time:
         return 0.0
-    hours = (end - datetime.datetime.fromisoformat(began)).total_seconds() / 3600
+    hours = (end - datetime.datetime.fromisoformat(start_time)).total_seconds() / 3600
     sidecars = job["spec"]["template"]["spec"]["initContainers"]
-    (asked,) = (one["resources"]["requests"] for one in sidecars if one["name"] == CONTAINER)
-    return hours * (cores(asked["cpu"]) * CORE_HOUR + octets(asked["memory"]) / 2**30 * GIB_HOUR)
+    (requests,) = (
+        container["resources"]["requests"] for container in sidecars if container["name"] == CONTAINER
+    )
+    return hours * (
+        parse_cpu(requests["cpu"]) * CORE_HOUR + parse_memory(requests["memory"]) / 2**30 * GIB_HOUR
+    )
 
 
-def _job_of(job: Json) -> BuildJob:
+def _to_queue_entry(job: Json) -> BuildJob:
     return BuildJob(
         name=job["metadata"]["name"],
-        function=FunctionId.labelled(job),
+        function=FunctionId.from_labels(job),
         since=datetime.datetime.fromisoformat(job["metadata"]["annotations"][job_run.ASKED_AT]),
         waits=bool(job["spec"].get("suspend")),
     )
 
 
-# Starts, cancels and repeats runs of functions as Jobs.
+# Starts, cancels and retries Job runs.
 #
-# The Job's name follows from the run and the number of the try, so a repeated event starts nothing twice.
-# Every Job waits first: `JobRunWatcher` gives them their turns.
+# A Job's name is derived from the run and the attempt number, so a duplicate event starts nothing. Every Job
+# is created suspended, and `JobRunWatcher` resumes it.
 
 MAX_WAITING: Final = 10_000
-"""Maximum number of runs that wait, half of it for one third party; others are refused."""
+"""Maximum number of queued runs, of which one tenant may have half. Further runs are rejected."""
 
-_LISTED: Final = datetime.timedelta(seconds=2)
-"""How long a list of the Jobs serves for the events that follow."""
+_QUEUE_CACHE_TTL: Final = datetime.timedelta(seconds=2)
+"""How long a list of the Jobs is cached."""
 
 
 class JobRuns:
-    """Thread-safe. Methods raise PlatformError."""
+    """Manages Job runs. Thread-safe. Methods raise PlatformError."""
 
     def __init__(
         self,
-        cluster: RunCluster,
+        cluster: JobCluster,
         store: RunStore,
-        find: Callable[[FunctionId], FunctionState],
+        find_state: Callable[[FunctionId], FunctionState],
         settings: AutomationSettings,
         now: Callable[[], datetime.datetime],
     ) -> None:
         self._cluster = cluster
         self._store = store
-        self._find = find
+        self._find_state = find_state
         self._settings = settings
         rules = approval_rules.parse(settings.gates.rules) if settings.gates.rules else ()
-        self._limiting = [rule for rule in rules if rule.limits_demand]
+        self._demand_rules = [rule for rule in rules if rule.limits_demand]
         self._now = now
-        self._listed: tuple[datetime.datetime, BuildQueue] | None = None
+        self._cached_queue: tuple[datetime.datetime, BuildQueue] | None = None
 
     @property
-    def limits(self) -> Limits:
+    def limits(self) -> BuildLimits:
         """Limits for the number of Jobs."""
         return limits_of(self._settings)
 
     def start(self, event: JobStart) -> Reply | None:
         """Start a run, once for each event; None if the function allows no Jobs."""
-        state = self._find(event.function)
+        state = self._find_state(event.function)
         if state.jobs is None:
             return None
         if state.is_durable:
             raise InvalidEvent(
                 f"{event.function} is durable and cannot run as a Job; durable runs can be long without one"
             )
-        found = run_id(event.function, event.meta.source, event.meta.id)
-        if known := self._store.find(found):
-            return _reply(found, f"duplicate event; its run is {known.state}", known.state)
-        if refusal := self._queue().refusal(event.function.third_party_id):
-            raise Saturated(refusal)
-        limits = self._bounded(event, state.jobs)
+        new_run_id = run_id(event.function, event.meta.source, event.meta.id)
+        if existing := self._store.find(new_run_id):
+            return _reply(new_run_id, f"duplicate event; its run is {existing.state}", existing.state)
+        if rejection := self._queue().rejection_reason(event.function.third_party_id):
+            raise Saturated(rejection)
+        limits = self._validated_limits(event, state.jobs)
         if event.meta.dry_run:
             return Reply(
                 status="planned", message=f"{event.function} would run as a Job", fields={"steps": []}
             )
-        call = Invocation(
+        invocation = Invocation(
             meta=replace(event.meta, type=f"{NEWER}invoke.async"),
             function=event.function,
             waits=False,
             payload=event.payload,
-            invocation_id=found,
+            invocation_id=new_run_id,
             correlation_id=event.meta.correlation_id,
         )
         sender = event.meta.sender.name if event.meta.sender else ""
-        self._begin(state, request(call, None).body, limits, number=1, by=sender)
-        return _reply(found, f"{event.function} is queued to run as a Job", WAITING)
+        self._create_job(state, direct_request(invocation, None).body, limits, number=1, by=sender)
+        return _reply(new_run_id, f"{event.function} is queued to run as a Job", WAITING)
 
-    def scheduled(self, call: Invocation) -> Reply | None:
-        """Start a run for a call by a schedule; None if that schedule starts none."""
-        limits = self._find(call.function).jobs
-        if limits is None or call.metadata.get("schedule") not in limits.schedules:
+    def start_scheduled(self, invocation: Invocation) -> Reply | None:
+        """Start a run for a scheduled invocation. Return None if that schedule does not use Jobs."""
+        limits = self._find_state(invocation.function).jobs
+        if limits is None or invocation.metadata.get("schedule") not in limits.schedules:
             return None
-        payload = call.payload or text_of({})
+        payload = invocation.payload or to_json_text({})
         return self.start(
-            JobStart(meta=call.meta, function=call.function, payload=payload, changes=JobChanges())
+            JobStart(
+                meta=invocation.meta, function=invocation.function, payload=payload, changes=JobChanges()
+            )
         )
 
     def cancel(self, run: Run, by: str) -> bool:
@@ -200,35 +212,37 @@ class JobRuns:
                 self._cluster.delete(job["metadata"]["name"])
         return True
 
-    def obstacle(self, job: str) -> str:
-        """Return why a Job that has begun has no pod on a node; empty if it has one, or will have at once."""
+    def pending_reason(self, job: str) -> str:
+        """Return why a started Job's pod is not scheduled. Empty if it is, or is about to be."""
         pod = self._cluster.pod(job)
-        return waits(pod) if pod else self._cluster.refusal(job)
+        return scheduling_wait_message(pod) if pod else self._cluster.rejection_reason(job)
 
     def retry(self, run: Run, by: str) -> None:
-        """Start a run that has ended once more, with the revision and limits that hold now."""
-        state, message = self._find(run.function), self._store.event(run.id)
+        """Retry a run that has ended, with the current revision and limits."""
+        state, message = self._find_state(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
             raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
         number = run.attempts + 1
-        while not self._begin(state, message, state.jobs, number=number, by=by):
-            number += 1  # a Job has the name whose beginning is not recorded
+        while not self._create_job(state, message, state.jobs, number=number, by=by):
+            number += 1  # a Job with this name exists, but its start was not recorded
 
     def _queue(self) -> BuildQueue:
-        """Return the queue as it was a moment ago; a list of all Jobs is long, and limits are not exact."""
+        """Return the cached queue. Listing all Jobs is expensive, and the limits are approximate."""
         now = self._now()
-        if self._listed is None or abs(now - self._listed[0]) > _LISTED:
-            self._listed = now, run_queue(self._cluster.jobs(), self.limits)
-        return self._listed[1]
+        if self._cached_queue is None or abs(now - self._cached_queue[0]) > _QUEUE_CACHE_TTL:
+            self._cached_queue = now, run_queue(self._cluster.jobs(), self.limits)
+        return self._cached_queue[1]
 
-    def _begin(self, state: FunctionState, message: bytes, limits: JobLimits, number: int, by: str) -> bool:
-        """Create the Job of a try that waits for its turn; return False if there was one already."""
+    def _create_job(
+        self, state: FunctionState, message: bytes, limits: JobLimits, number: int, by: str
+    ) -> bool:
+        """Create the suspended Job for an attempt. Return False if it already exists."""
         deployment = require_deployment(state)
         now, event = self._now(), json.loads(message)
         entry = Entry(
-            kind=ASKED,
+            kind=REQUESTED,
             function=state.function,
-            event=Cause(id=event["id"], source=event["source"], type="job.start"),
+            event=TriggeringEvent(id=event["id"], source=event["source"], type="job.start"),
             at=now,
             revision=deployment.number,
             correlation_id=event["correlationid"],
@@ -253,31 +267,31 @@ class JobRuns:
                 suspended=True,
             )
         )
-        self._store.keep_event(entry.run_id, message)
+        self._store.save_event(entry.run_id, message)
         is_new = self._cluster.create(job)
         self._store.add([entry])
         return is_new
 
-    def _bounded(self, event: JobStart, limits: JobLimits) -> JobLimits:
+    def _validated_limits(self, event: JobStart, limits: JobLimits) -> JobLimits:
         """Return the limits of the event's run.
 
-        Raises InvalidEvent if the environment allows less, or if gates have let less pass.
+        Raises InvalidEvent if they exceed the environment's limits or the approved limits.
         """
         changes = {name: value for name, value in vars(event.changes).items() if value is not None}
-        wanted, most = replace(limits, **changes), self._settings.functions.job_seconds
-        if wanted.timeout_seconds > most:
+        requested, max_seconds = replace(limits, **changes), self._settings.functions.job_seconds
+        if requested.timeout_seconds > max_seconds:
             raise InvalidEvent(
-                f"job.timeoutSeconds: {wanted.timeout_seconds} is not allowed; allowed: at most {most} "
+                f"job.timeoutSeconds: {requested.timeout_seconds} is not allowed; allowed: at most {max_seconds} "
                 "(functionJobSeconds in the stack of the environment)"
             )
-        is_gated = any(rule.is_for(event.function) for rule in self._limiting)
-        if is_gated and (more := limits.exceeded_by(wanted)):
+        is_gated = any(rule.is_for(event.function) for rule in self._demand_rules)
+        if is_gated and (exceeded := limits.exceeded_by(requested)):
             raise InvalidEvent(
-                f"job: {'; '.join(more)}; approval gates apply to spec.jobs of {event.function}, so raise "
+                f"job: {'; '.join(exceeded)}; approval gates apply to spec.jobs of {event.function}, so raise "
                 "the limit there",
-                details=tuple(more),
+                details=tuple(exceeded),
             )
-        return wanted
+        return requested
 
 
 def job_name(run: str, number: int) -> str:
@@ -285,16 +299,16 @@ def job_name(run: str, number: int) -> str:
     return f"run-{run}-{number}"
 
 
-def limits_of(settings: AutomationSettings) -> Limits:
+def limits_of(settings: AutomationSettings) -> BuildLimits:
     """Return the limits for the number of Jobs."""
-    return Limits(
+    return BuildLimits(
         running=settings.functions.job_limit,
         third_party=settings.functions.third_party_job_limit,
         waiting=MAX_WAITING,
     )
 
 
-def most_at_once(settings: AutomationSettings) -> int:
+def max_concurrent_jobs(settings: AutomationSettings) -> int:
     """Return how many Jobs of one function may run at one time."""
     limits = limits_of(settings)
     return min(filter(None, (limits.running, limits.third_party)), default=MAX_WAITING)
@@ -304,59 +318,59 @@ def _reply(run: str, message: str, state: str) -> Reply:
     return Reply(status=ACCEPTED, message=message, fields={"run_id": run, "state": state})
 
 
-# Looks after the Jobs of runs: gives them their turns, records how they end, and tries again.
+# Starts queued Jobs, records their results, and retries failed attempts.
 #
-# One replica at a time does it, every few seconds. What it has not recorded when it ends is recorded by the
-# next one: Kubernetes keeps an ended Job until its end is recorded, and an hour longer. A run may be
-# cancelled at any moment in between, so what counts is what is recorded of it, and not the list of Jobs.
+# One replica at a time does this, every few seconds. If it exits, the next replica records what is left:
+# Kubernetes keeps a finished Job until an hour after its result is recorded. A run may be cancelled at any
+# time, so the run's record is authoritative, not the list of Jobs.
 
 RUN_SECONDS: Final = 3.0
-"""How often the Jobs of runs are looked after."""
+"""Interval at which the Jobs of runs are checked."""
 
-TURN: Final = datetime.timedelta(seconds=15)
-"""Time after which another replica goes on for one that is silent."""
-RETRYABLE: Final = 500
-"""Statuses from which on a function's answer says that a further try may help."""
+LEASE_DURATION: Final = datetime.timedelta(seconds=15)
+"""Time after which another replica takes over from an unresponsive one."""
+MIN_RETRYABLE_STATUS: Final = 500
+"""Response statuses from this one up are retryable."""
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 
 
 class JobRunWatcher:
-    """One round at a time, in one thread."""
+    """Watches the Jobs of runs. Not thread-safe."""
 
     def __init__(
         self,
-        cluster: RunCluster,
+        cluster: JobCluster,
         store: RunStore,
-        find: Callable[[FunctionId], FunctionState],
-        limits: Limits,
-        cursor: ScanCursor,
+        find_state: Callable[[FunctionId], FunctionState],
+        limits: BuildLimits,
+        cursor: TaskCursor,
         now: Callable[[], datetime.datetime],
     ) -> None:
         self._cluster = cluster
         self._store = store
-        self._find = find
+        self._find_state = find_state
         self._limits = limits
         self._now = now
-        self._turn = ReplicaTurn(cursor, now, TURN)
+        self._lease = TaskLease(cursor, now, LEASE_DURATION)
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Look after all Jobs; return how many there are. Raises DependencyUnavailable."""
-        if not self._turn.is_ours():
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Process all Jobs and return their number. Raises DependencyUnavailable."""
+        if not self._lease.try_acquire():
             return 0
         jobs = {job["metadata"]["name"]: job for job in self._cluster.jobs()}
         for job in jobs.values():
-            if is_over(job, self._now()) and not ended():
+            if is_over(job, self._now()) and not should_stop():
                 with _isolated(job["metadata"]["name"]):
-                    self._settle(job)
-        for one in run_queue(jobs.values(), self._limits).admissible():
-            if not ended():
-                with _isolated(one.name):
-                    self._begin(jobs[one.name])
+                    self._record_result(job)
+        for queued in run_queue(jobs.values(), self._limits).admissible():
+            if not should_stop():
+                with _isolated(queued.name):
+                    self._start_job(jobs[queued.name])
         return len(jobs)
 
-    def _begin(self, job: Json) -> None:
+    def _start_job(self, job: Json) -> None:
         name = job["metadata"]["name"]
-        if self._find(FunctionId.labelled(job)).deployment is None:
+        if self._find_state(FunctionId.from_labels(job)).deployment is None:
             self._store.add([_entry(job, CANCELLED, self._now(), message="the function was deleted")])
             self._cluster.delete(name)
             return
@@ -364,34 +378,34 @@ class JobRunWatcher:
         if run and run.state == CANCELLED:
             self._cluster.delete(name)
             return
-        self._store.add([_entry(job, BEGUN, self._now())])
-        if not self._cluster.begin(name):
+        self._store.add([_entry(job, STARTED, self._now())])
+        if not self._cluster.resume(name):
             self._store.add([_entry(job, CANCELLED, self._now(), message="its Job was deleted")])
 
-    def _settle(self, job: Json) -> None:
-        """Record how a Job has ended, or begin the next try."""
-        pod, notes = self._cluster.pod(job["metadata"]["name"]), job["metadata"]["annotations"]
-        answer = None
-        if pod and not has_silent_pod(job):
-            answer = self._cluster.answer(pod["metadata"]["name"])
-        end = end_of(job, pod, answer)
-        number = int(notes[job_run.TRY])
-        if end.may_help and number < int(notes[job_run.LAST_TRY]):
+    def _record_result(self, job: Json) -> None:
+        """Record a Job's result, or start the next attempt."""
+        pod, annotations = self._cluster.pod(job["metadata"]["name"]), job["metadata"]["annotations"]
+        response = None
+        if pod and not has_unreachable_pod(job):
+            response = self._cluster.read_response(pod["metadata"]["name"])
+        outcome = attempt_outcome(job, pod, response)
+        number = int(annotations[job_run.TRY])
+        if outcome.may_help and number < int(annotations[job_run.LAST_TRY]):
             name = f"{job['metadata']['name'].rpartition('-')[0]}-{number + 1}"
             self._cluster.create(job_run.again(dict(job), name))
         else:
-            kind = ANSWERED if end.message else SUCCEEDED
-            told = _entry(job, kind, end.at, message=end.message, code=end.code)
-            self._store.add([replace(told, result=end.result, cost_usd=cost_of(job, end.at))])
-        self._cluster.settle(job["metadata"]["name"])
+            kind = FAILURE_RESPONSE if outcome.message else SUCCEEDED
+            entry = _entry(job, kind, outcome.at, message=outcome.message, code=outcome.code)
+            self._store.add([replace(entry, result=outcome.result, cost_usd=cost_of(job, outcome.at))])
+        self._cluster.mark_recorded(job["metadata"]["name"])
 
 
 def _isolated(job: str) -> Isolated:
     return Isolated("failed to process a run; will retry", kl_job=job)
 
 
-class End(NamedTuple):
-    """How one try has ended."""
+class AttemptOutcome(NamedTuple):
+    """The outcome of one attempt."""
 
     at: datetime.datetime
     message: str
@@ -400,37 +414,39 @@ class End(NamedTuple):
     result: str = ""
     """What the handler returned, as JSON."""
     may_help: bool = False
-    """Whether a further try may succeed."""
+    """Whether a retry may succeed."""
 
 
-def end_of(job: Json, pod: Json | None, answer: Json | None) -> End:
-    """Return how an ended Job ended. Pure."""
-    found = job_end(job)
-    assert found is not None
-    at = datetime.datetime.fromisoformat(found["lastTransitionTime"])
-    if answer:
-        body = untrusted_json.loads_or_text(answer["body"])
+def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> AttemptOutcome:
+    """Return the outcome of a finished Job. Pure."""
+    condition = job_end(job)
+    assert condition is not None
+    at = datetime.datetime.fromisoformat(condition["lastTransitionTime"])
+    if response:
+        body = untrusted_json.loads_or_text(response["body"])
         fields = body if isinstance(body, dict) else {}
-        if answer["status"] < FAILS:
+        if response["status"] < MIN_ERROR_STATUS:
             result = fields.get("result", body)
             is_wrapped = isinstance(result, dict) and "body" in result
-            return End(at, "", result=json.dumps(result["body"] if is_wrapped else result))
+            return AttemptOutcome(at, "", result=json.dumps(result["body"] if is_wrapped else result))
         error = fields["error"] if isinstance(fields.get("error"), dict) else {}
-        message = str(error.get("message") or f"the function returned {answer['status']}")
-        # The runtime does not know that it runs in a Job, whose limit is another.
+        message = str(error.get("message") or f"the function returned {response['status']}")
+        # The runtime does not know that it runs in a Job, where a different setting applies.
         message = message.replace("(spec.timeoutSeconds)", "(spec.jobs.timeoutSeconds)")
-        return End(at, message, str(error.get("code", "")), may_help=answer["status"] >= RETRYABLE)
-    if found["type"] == "Complete":  # its pod is gone, and the result with it
-        return End(at, "")
-    if found.get("reason") == "DeadlineExceeded":
-        return End(at, "the Job exceeded jobs.timeoutSeconds", "TIMEOUT_ERROR")
-    end = last_end([pod], _EPOCH) if pod else None
-    why = (
-        f"the function's process exited: {end.why}"
-        if end
+        return AttemptOutcome(
+            at, message, str(error.get("code", "")), may_help=response["status"] >= MIN_RETRYABLE_STATUS
+        )
+    if condition["type"] == "Complete":  # its pod is gone, and the result with it
+        return AttemptOutcome(at, "")
+    if condition.get("reason") == "DeadlineExceeded":
+        return AttemptOutcome(at, "the Job exceeded jobs.timeoutSeconds", "TIMEOUT_ERROR")
+    process_exit = last_container_exit([pod], _EPOCH) if pod else None
+    reason = (
+        f"the function's process exited: {process_exit.why}"
+        if process_exit
         else "its pod was lost through node failure or forced deletion"
     )
-    return End(at, why, "RUNTIME_ERROR" if end else "SYSTEM_ERROR", may_help=True)
+    return AttemptOutcome(at, reason, "RUNTIME_ERROR" if process_exit else "SYSTEM_ERROR", may_help=True)
 
 
 def _entry(job: Json, kind: str, at: datetime.datetime, message: str = "", code: str = "") -> Entry:
@@ -439,8 +455,8 @@ def _entry(job: Json, kind: str, at: datetime.datetime, message: str = "", code:
     template = job["spec"]["template"]["metadata"]
     return Entry(
         kind=kind,
-        function=FunctionId.labelled(job),
-        event=Cause(id=event["id"], source=event["source"], type="job.start"),
+        function=FunctionId.from_labels(job),
+        event=TriggeringEvent(id=event["id"], source=event["source"], type="job.start"),
         at=at,
         pod=job["metadata"]["name"],
         revision=int(template["annotations"][NUMBER]),

@@ -1,4 +1,4 @@
-"""What is sent to functions for a call, and what becomes of their answers."""
+"""Builds the requests that invoke functions, and converts their responses."""
 
 import datetime
 import json
@@ -9,35 +9,35 @@ from typing import Any, Final
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.encoding import to_binary_headers
 from automation.events.model import (
-    Execution,
-    FunctionAnswer,
     FunctionId,
     Invocation,
     JsonText,
+    ResponseEvent,
+    SchedulerResult,
+    derive_event_id,
     encode,
-    identity,
 )
 from automation.events.types import NEWER, PING
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, callback, structured
-from automation.outbox.outbox import BreakerPolicy, EventRefused, GuardedSink
-from automation.outbox.sent_events import ended_execution
-from automation.runs.record import ANSWERED, SUCCEEDED, Cause, Entry
+from automation.outbox.outbox import BreakerPolicy, EventRejected, GuardedSink
+from automation.outbox.sent_events import scheduler_callback
+from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
 from state_storage.system import REAL, System
 
-# Answers of functions, and of gateways in their place, as events and as entries of runs.
+# Converts the responses of functions and gateways to events and run entries.
 
-MAX_ANSWER_BYTES: Final = 4 * 1024 * 1024
-"""Maximum size of a response. It limits the memory for responses to concurrent calls."""
-FAILS: Final = 400
-"""Statuses from which on a call has failed."""
+MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
+"""Maximum size of a response. It bounds the memory that concurrent invocations use."""
+MIN_ERROR_STATUS: Final = 400
+"""Statuses from this one up mean that an invocation failed."""
 _GATEWAY_ERRORS: Final = frozenset({502, 503})
-"""Statuses that are a gateway's own, the activator's or queue-proxy's, unless the answer is an event."""
-_LATER: Final = frozenset({408, 425, 429})
-"""Statuses of temporary refusals: the same request may succeed later."""
-_KEPT: Final = frozenset({"content-type", "retry-after"})
+"""Statuses that come from a gateway, the activator or queue-proxy, unless the response is an event."""
+_RETRYABLE_STATUSES: Final = frozenset({408, 425, 429})
+"""Statuses of temporary rejections. The same request may succeed later."""
+_FORWARDED_HEADERS: Final = frozenset({"content-type", "retry-after"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,28 +51,28 @@ class FunctionResponse:
 
 
 class ResponseWithheld(Exception):
-    """The response of a function is not passed on; the text says why."""
+    """A function's response is not forwarded. The message says why."""
 
 
-class CallBrokenOff(Exception):
-    """The function may have run, and gave no answer; the text says what is known."""
+class InvocationInterrupted(Exception):
+    """The function may have run but did not respond. The message says what is known."""
 
 
-def refuse_gateway_error(name: str, response: FunctionResponse) -> None:
-    """Raise CallBrokenOff or DependencyUnavailable if a gateway has answered, and not the function `name`."""
+def raise_for_gateway_error(name: str, response: FunctionResponse) -> None:
+    """Raise InvocationInterrupted or DependencyUnavailable if the response is from a gateway."""
     if response.status not in _GATEWAY_ERRORS or "ce-type" in response.headers:
         return
     if _was_reached(response):
-        raise CallBrokenOff(
+        raise InvocationInterrupted(
             f"the function's response was interrupted: the gateway returned {response.status}"
         )
     raise DependencyUnavailable(f"{name} could not be reached: the gateway returned {response.status}")
 
 
 def _was_reached(response: FunctionResponse) -> bool:
-    """Return whether a request may have reached the function, by the text of the proxy that gave up.
+    """Return whether the request may have reached the function, from the proxy's error text.
 
-    queue-proxy answers 502 with Go's error. Gateways made of Envoy answer 503 with the reason of the reset.
+    queue-proxy returns 502 with Go's error. Envoy-based gateways return 503 with the reset reason.
     """
     if response.status == 502:
         return b"connection refused" not in response.body
@@ -84,207 +84,228 @@ def has_no_revision(response: FunctionResponse, state: FunctionState) -> bool:
 
     Responses of our wrappers always have an event type.
     """
-    ours = state.deployment is not None and bool(state.deployment.content_hash)
-    return ours and response.status == 404 and "ce-type" not in response.headers
+    has_wrapper = state.deployment is not None and bool(state.deployment.content_hash)
+    return has_wrapper and response.status == 404 and "ce-type" not in response.headers
 
 
-def answered(
-    call: Invocation, name: str, status: int, headers: Mapping[str, str], body: bytes, now: datetime.datetime
-) -> FunctionAnswer:
+def response_as_event(
+    invocation: Invocation,
+    name: str,
+    status: int,
+    headers: Mapping[str, str],
+    body: bytes,
+    now: datetime.datetime,
+) -> ResponseEvent:
     """Return a function's response as an event. Header names are in lower case.
 
-    `name` is that of the function's Kubernetes objects. Images that others built may respond without an
-    event.
+    `name` is the function's Kubernetes name. Prebuilt images may respond without an event.
     """
-    own = {key: value for key, value in headers.items() if key.startswith("ce-") or key in _KEPT}
-    if "ce-type" in own:
-        return FunctionAnswer(status=status, headers=own, body=body)
-    result = {"statusCode": status, "body": _content(body)}
+    forwarded = {
+        key: value for key, value in headers.items() if key.startswith("ce-") or key in _FORWARDED_HEADERS
+    }
+    if "ce-type" in forwarded:
+        return ResponseEvent(status=status, headers=forwarded, body=body)
+    result = {"statusCode": status, "body": _decode_body(body)}
     if status < 300:
-        return event(call, name, status, {"result": result}, now)
+        return response_event(invocation, name, status, {"result": result}, now)
     error = {
         "code": "TIMEOUT_ERROR" if status == 504 else "RUNTIME_ERROR",
         "message": f"the function returned {status}",
-        "retryable": status >= 500 or status in _LATER,
+        "retryable": status >= 500 or status in _RETRYABLE_STATUSES,
     }
-    return event(call, name, status, {"error": error, "result": result}, now)
+    return response_event(invocation, name, status, {"error": error, "result": result}, now)
 
 
-def withheld(call: Invocation, name: str, why: str, now: datetime.datetime) -> FunctionAnswer:
-    """Return the error for a call whose response is not passed on, although the function ran normally."""
-    error = {"code": "SYSTEM_ERROR", "message": why, "retryable": False}
-    return event(call, name, 500, {"error": error}, now)
+def withheld_error(invocation: Invocation, name: str, reason: str, now: datetime.datetime) -> ResponseEvent:
+    """Return the error event for a response that is not forwarded although the function ran."""
+    error = {"code": "SYSTEM_ERROR", "message": reason, "retryable": False}
+    return response_event(invocation, name, 500, {"error": error}, now)
 
 
-def broken_off(call: Invocation, name: str, why: str, now: datetime.datetime) -> FunctionAnswer:
-    """Return the error for a call during which the function ended."""
-    return event(
-        call, name, 500, {"error": {"code": "RUNTIME_ERROR", "message": why, "retryable": False}}, now
+def interrupted_error(
+    invocation: Invocation, name: str, reason: str, now: datetime.datetime
+) -> ResponseEvent:
+    """Return the error event for an invocation during which the function exited."""
+    return response_event(
+        invocation,
+        name,
+        500,
+        {"error": {"code": "RUNTIME_ERROR", "message": reason, "retryable": False}},
+        now,
     )
 
 
-def late(
-    call: Invocation, name: str, seconds: float, now: datetime.datetime, why: str = ""
-) -> FunctionAnswer:
-    """Return the error for a call without a response in time; 0 s: the deadline was over before the call."""
+def timeout_error(
+    invocation: Invocation, name: str, seconds: float, now: datetime.datetime, detail: str = ""
+) -> ResponseEvent:
+    """Return the error event for a timeout. `seconds` is 0 if the deadline had already passed."""
     message = (
-        f"the function did not respond within {seconds:.3g} s{why}"
+        f"the function did not respond within {seconds:.3g} s{detail}"
         if seconds
         else "deadlineAt passed before the function could be invoked"
     )
     error = {"code": "TIMEOUT_ERROR", "message": message, "retryable": seconds > 0}
-    return event(call, name, 504, {"error": error}, now)
+    return response_event(invocation, name, 504, {"error": error}, now)
 
 
-def shown(answer: FunctionAnswer) -> dict[str, Any]:
+def response_json(response: ResponseEvent) -> dict[str, Any]:
     """Return the content of a response as a JSON object."""
-    content = _content(answer.body)
+    content = _decode_body(response.body)
     return content if isinstance(content, dict) else {"result": content}
 
 
-def as_entry(call: Invocation, answer: FunctionAnswer, now: datetime.datetime) -> Entry:
-    """Return the entry of an answer: the function's log may tell more, or nothing if its process ended."""
-    failed = answer.status >= FAILS
-    error = shown(answer).get("error") if failed else None
-    told = error if isinstance(error, dict) else {}
+def as_entry(invocation: Invocation, response: ResponseEvent, now: datetime.datetime) -> Entry:
+    """Return the run entry for a response. The function's log may add details, unless it crashed."""
+    failed = response.status >= MIN_ERROR_STATUS
+    error = response_json(response).get("error") if failed else None
+    error_fields = error if isinstance(error, dict) else {}
     return Entry(
-        kind=ANSWERED if failed else SUCCEEDED,
-        function=call.function,
-        event=Cause(id=call.meta.id, source=call.meta.source, type=call.meta.type),
+        kind=FAILURE_RESPONSE if failed else SUCCEEDED,
+        function=invocation.function,
+        event=TriggeringEvent(
+            id=invocation.meta.id, source=invocation.meta.source, type=invocation.meta.type
+        ),
         at=now,
-        code=str(told.get("code", "")),
-        message=str(told.get("message", "")) or (f"the function returned {answer.status}" if failed else ""),
-        correlation_id=call.correlation_id,
-        by=call.meta.sender.name if call.meta.sender else "",
+        code=str(error_fields.get("code", "")),
+        message=str(error_fields.get("message", ""))
+        or (f"the function returned {response.status}" if failed else ""),
+        correlation_id=invocation.correlation_id,
+        by=invocation.meta.sender.name if invocation.meta.sender else "",
     )
 
 
-def event(
-    call: Invocation, name: str, status: int, data: Mapping[str, Any], now: datetime.datetime
-) -> FunctionAnswer:
+def response_event(
+    invocation: Invocation, name: str, status: int, data: Mapping[str, Any], now: datetime.datetime
+) -> ResponseEvent:
     """Return a response event on the function's behalf: success, timeout or error, by its status."""
     kind = "success" if status < 300 else "timeout" if status == 504 else "error"
     attributes = {
-        "id": identity(str(call.function), call.meta.source, call.meta.id, f"{kind} {now.isoformat()}"),
+        "id": derive_event_id(
+            str(invocation.function), invocation.meta.source, invocation.meta.id, f"{kind} {now.isoformat()}"
+        ),
         "type": f"{NEWER}response.{kind}",
         "source": f"io.knative.lambda/{name}",
         "subject": name,
         "time": now.isoformat(),
-        "correlationid": call.correlation_id,
-        "causationid": call.meta.id,
+        "correlationid": invocation.correlation_id,
+        "causationid": invocation.meta.id,
     }
-    ids = {"functionName": name, "invocationId": call.invocation_id, "correlationId": call.correlation_id}
-    return FunctionAnswer(
+    ids = {
+        "functionName": name,
+        "invocationId": invocation.invocation_id,
+        "correlationId": invocation.correlation_id,
+    }
+    return ResponseEvent(
         status=status,
         headers={"content-type": "application/json", **to_binary_headers(attributes)},
         body=json.dumps({**ids, **data}).encode(),
     )
 
 
-def _content(body: bytes) -> Any:
-    """Return a body as JSON, or as text if it is no JSON."""
+def _decode_body(body: bytes) -> Any:
+    """Decode a body as JSON, or as text if it is not JSON."""
     try:
         return json.loads(body) if body else None
     except (ValueError, RecursionError):
         return body.decode("utf-8", "replace")
 
 
-# Converts calls to events and requests for functions.
+# Converts invocations to events and requests for functions.
 #
-# A function has one Trigger, for events of type `parser.start` with its third party as source and its parser
-# as subject. Their data is the payload. A call is sent as such an event. Its other fields, including the id,
-# source and type of the original event, are in the extension `invocation`, a JSON text. The functions'
-# wrappers restore them (runtimes/*/events).
+# A function has one Trigger. It matches events of type `parser.start` with the function's tenant as source
+# and its name as subject. An invocation is sent as such an event, with the payload as data. Its other fields,
+# including the original event's id, source and type, are in the extension `invocation` as a JSON string. The
+# runtime wrappers restore them (runtimes/*/events).
 #
-# The Trigger cannot match events of calls as well: RabbitMQ's Broker binds a Trigger by equal attributes. A
-# further Trigger would keep two more pods running.
+# The Trigger cannot also match the invocation events themselves, because the RabbitMQ Broker binds a Trigger
+# by equal attributes. A second Trigger would keep two more pods running.
 
 SCHEDULED: Final = NEWER + "invoke.scheduled"
 
 
-def start(call: Invocation, **attributes: str | None) -> Message:
-    """Return the event for the function's Trigger; a repeated call gives an event with the same id.
+def start_event(invocation: Invocation, **attributes: str | None) -> Message:
+    """Return the event for the function's Trigger. A duplicate invocation gets the same event ID.
 
-    The handler sees further `attributes` of the original event.
+    `attributes` are further attributes of the original event, which the handler sees.
     """
-    function, meta = call.function, call.meta
-    said = {
+    function, meta = invocation.function, invocation.meta
+    original = {
         "id": meta.id,
         "source": meta.source,
-        "type": _type(call),
-        "invocationId": call.invocation_id,
-        "metadata": call.metadata,
+        "type": _handler_event_type(invocation),
+        "invocationId": invocation.invocation_id,
+        "metadata": invocation.metadata,
     }
     return _structured(
-        call,
-        id=start_id(function, meta.source, meta.id),
+        invocation,
+        id=start_event_id(function, meta.source, meta.id),
         type=START_EVENT,
         source=start_source(function.third_party_id),
         subject=function.parser_id,
         causationid=meta.id,
-        invocation=json.dumps({name: value for name, value in said.items() if value} | attributes),
-        data=call.payload,
+        invocation=json.dumps({name: value for name, value in original.items() if value} | attributes),
+        data=invocation.payload,
     )
 
 
-def start_id(function: FunctionId, source: str, event_id: str) -> str:
-    """Return the id of the event for the function's Trigger that a call with this event becomes."""
-    return identity(str(function), source, event_id, START_EVENT)
+def start_event_id(function: FunctionId, source: str, event_id: str) -> str:
+    """Return the ID of the start event that an invocation with this source and ID becomes."""
+    return derive_event_id(str(function), source, event_id, START_EVENT)
 
 
-def request(call: Invocation, deadline: datetime.datetime | None) -> Message:
-    """Return the request for a direct call of the function, which may have a deadline."""
-    metadata = {name: value for name, value in call.metadata.items() if name != "deadlineAt"}
+def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -> Message:
+    """Return the request for a direct invocation, with an optional deadline."""
+    metadata = {name: value for name, value in invocation.metadata.items() if name != "deadlineAt"}
     if deadline:
         metadata["deadlineAt"] = deadline.isoformat()
-    if call.is_bytes:  # Data of an event can be bytes, but no part of it.
-        return start(replace(call, metadata=metadata))
+    if invocation.is_bytes:  # An event's data can be binary, but a field within the data cannot.
+        return start_event(replace(invocation, metadata=metadata))
     data = {
-        "functionName": call.function.parser_id,
-        "namespace": call.function.third_party_id,
-        "invocationId": call.invocation_id,
-        "correlationId": call.correlation_id,
-        "payload": call.payload,
+        "functionName": invocation.function.parser_id,
+        "namespace": invocation.function.third_party_id,
+        "invocationId": invocation.invocation_id,
+        "correlationId": invocation.correlation_id,
+        "payload": invocation.payload,
         "metadata": metadata,
     }
     return _structured(
-        call,
-        id=call.meta.id,
-        type=_type(call),
-        source=call.meta.source,
-        subject=str(call.function),
+        invocation,
+        id=invocation.meta.id,
+        type=_handler_event_type(invocation),
+        source=invocation.meta.source,
+        subject=str(invocation.function),
         data=encode(data),
     )
 
 
-def _type(call: Invocation) -> str:
-    """Return the event type for the handler, which does not see that of a schedule's PingSource."""
-    return SCHEDULED if call.meta.type == PING else call.meta.type
+def _handler_event_type(invocation: Invocation) -> str:
+    """Return the event type that the handler sees. A schedule's PingSource type is replaced."""
+    return SCHEDULED if invocation.meta.type == PING else invocation.meta.type
 
 
-def _structured(call: Invocation, *, data: JsonText | None, **attributes: str) -> Message:
-    meta = call.meta
+def _structured(invocation: Invocation, *, data: JsonText | None, **attributes: str) -> Message:
+    meta = invocation.meta
     document = {
         **attributes,
         "time": meta.time.isoformat() if meta.time else None,
-        "datacontenttype": "application/octet-stream" if call.is_bytes else "application/json",
-        "correlationid": call.correlation_id,
+        "datacontenttype": "application/octet-stream" if invocation.is_bytes else "application/json",
+        "correlationid": invocation.correlation_id,
         "traceparent": meta.traceparent,
         "tracestate": meta.tracestate or None,
-        "data_base64" if call.is_bytes else "data": data,
+        "data_base64" if invocation.is_bytes else "data": data,
     }
     return structured(document)
 
 
-# Reports the results of function runs to Notifi's scheduler: platform contract, section 9.
+# Reports the results of function runs to Notifi's scheduler.
 #
 # A run that the scheduler requested has a `contextId`, which the function's response repeats. The response
-# comes from the Broker. If the report fails, the response is not accepted, and the Broker sends it again.
+# comes from the Broker. If the report fails, the response is not acknowledged, and the Broker redelivers it.
 
-SECONDS: Final = 5.0
+SCHEDULER_TIMEOUT_SECONDS: Final = 5.0
 """Time limit of one report."""
-PATIENCE: Final = BreakerPolicy(failures=5, open_seconds=60.0)
-"""Failures after which no reports are sent for a while."""
+SCHEDULER_BREAKER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=60.0)
+"""Pauses reports after repeated failures."""
 
 
 class SchedulerCallbacks:
@@ -294,12 +315,12 @@ class SchedulerCallbacks:
         self._scheduler = scheduler
         self._readers = BoundedExecutor(what="run results are being reported", system=system)
 
-    async def report(self, run: Execution) -> None:
+    async def report(self, run: SchedulerResult) -> None:
         """Return once the scheduler has accepted the result. Raises PlatformError."""
-        message = callback(ended_execution(run.context_id, run.succeeded, run.entries, run.error))
+        message = callback(scheduler_callback(run.context_id, run.succeeded, run.entries, run.error))
         try:
             await self._readers.run(lambda: self._scheduler.send(message))
-        except EventRefused as error:
+        except EventRejected as error:
             raise InvalidEvent(
                 f"the scheduler did not accept the result of {run.context_id}: {error}"
             ) from error

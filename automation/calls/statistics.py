@@ -1,4 +1,4 @@
-"""How often functions were called, how long that took, and how often it failed."""
+"""Invocation statistics: counts, durations and errors."""
 
 import asyncio
 import datetime
@@ -14,18 +14,18 @@ from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
 from state_storage.system import REAL, System
 
-# Call statistics for the console: of a function for each minute of the last hour, of all for a day.
+# Invocation statistics for the console: per minute for one function, and per hour for all functions.
 
 MINUTES: Final = 60
 """Length of a history, with one point for each minute."""
-FRESH_SECONDS: Final = 10.0
-"""Seconds for which an answer is cached."""
+CACHE_SECONDS: Final = 10.0
+"""How long a query result is cached."""
 HOURS: Final = 24
 """Length of a day, with one point for each hour."""
 SLOT_SECONDS: Final = 300
-"""A day ends with the last full five minutes: so often calls are summed up."""
-PATIENCE_SECONDS: Final = 0.5
-"""Seconds that a page waits for an answer; a later request finds it in the cache."""
+"""Interval at which invocations are summed. A day ends with the last complete interval."""
+MAX_WAIT_SECONDS: Final = 0.5
+"""How long a page waits for a query. A later request finds the result in the cache."""
 
 _READERS: Final = 2
 _MAX_WAITING: Final = 32
@@ -33,137 +33,137 @@ _MAX_WAITING: Final = 32
 Points = Sequence[float]
 """One value for each minute or hour, the present one last; NaN: no value."""
 
-Found = TypeVar("Found")
+_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, kw_only=True)
 class History:
-    """Call statistics of a function for the last hour."""
+    """Invocation statistics of a function for the last hour."""
 
     calls: Points
     errors: Points
-    """Failed calls."""
+    """Failed invocations."""
     median: Points
-    """Median duration of a call in seconds."""
+    """Median duration of an invocation in seconds."""
     slow: Points
     """95th percentile of the duration in seconds."""
     instances: Points
 
 
-def _none() -> list[float]:
+def _zero_hours() -> list[float]:
     return [0.0] * HOURS
 
 
 @dataclass
-class Hours:
-    """Calls of a function in each hour of the last day."""
+class HourlyCounts:
+    """A function's invocations in each hour of the last day."""
 
-    calls: list[float] = field(default_factory=_none)
-    errors: list[float] = field(default_factory=_none)
-    """Failed calls."""
+    calls: list[float] = field(default_factory=_zero_hours)
+    errors: list[float] = field(default_factory=_zero_hours)
+    """Failed invocations."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Day:
-    """Calls of all functions in the last day."""
+class DailyCounts:
+    """The invocations of all functions in the last day."""
 
-    functions: Mapping[str, Hours]
-    """Those that were called, by the names of their Kubernetes objects."""
+    functions: Mapping[str, HourlyCounts]
+    """The functions that were invoked, by Kubernetes name."""
     since: datetime.datetime | None = None
     """When counting began, if that was in this day."""
 
 
-class CallHistory(Protocol):
-    """Source of call statistics. A method takes seconds at most."""
+class StatisticsSource(Protocol):
+    """A source of invocation statistics. Each method takes a few seconds at most."""
 
     def history(self, function: FunctionId) -> History:
-        """Return a function's history, also if it was never called. Raises PlatformError."""
+        """Return a function's history, even if it was never invoked. Raises PlatformError."""
 
-    def day(self) -> Day:
+    def day(self) -> DailyCounts:
         """Return the last day of all functions. Raises PlatformError."""
 
     def close(self) -> None:
         """Release connections; the source cannot be used afterwards."""
 
 
-class CallStatistics:
-    """Caches what a source tells, so that many readers cause few queries. For one event loop."""
+class InvocationStatistics:
+    """Caches a source's results, so that many readers cause few queries. For one event loop."""
 
-    def __init__(self, source: CallHistory, system: System = REAL) -> None:
+    def __init__(self, source: StatisticsSource, system: System = REAL) -> None:
         self._system = system
         self._source = source
         self._readers = BoundedExecutor(
             _READERS, _MAX_WAITING, "invocation statistics queries are in progress", system
         )
-        self._asked: dict[FunctionId | None, _Asked[Any]] = {}
-        """By function; None: the day of all."""
+        self._queries: dict[FunctionId | None, _CachedQuery[Any]] = {}
+        """Queries by function. The key None is the daily query for all functions."""
 
     async def of(self, function: FunctionId) -> History:
-        """Return a function's history within PATIENCE_SECONDS. Raises PlatformError."""
+        """Return a function's history within MAX_WAIT_SECONDS. Raises PlatformError."""
         return await self._get(function, lambda: self._source.history(function))
 
-    async def day(self) -> Day:
-        """Return the last day of all functions within PATIENCE_SECONDS. Raises PlatformError."""
+    async def day(self) -> DailyCounts:
+        """Return the last day of all functions within MAX_WAIT_SECONDS. Raises PlatformError."""
         return await self._get(None, self._source.day)
 
     def close(self) -> None:
         """Stop all queries; the source stays open."""
         self._readers.close()
 
-    async def _get(self, key: FunctionId | None, read: Callable[[], Found]) -> Found:
-        asked: _Asked[Found] | None = self._asked.get(key)
-        if asked is None or asked.is_old:
-            self._asked = {key: one for key, one in self._asked.items() if not one.is_old}
-            known = asked.found if asked else None
-            answer = asyncio.create_task(self._readers.run(read))
-            asked = self._asked[key] = _Asked(answer, known, self._system)
-        await asyncio.wait((asked.answer,), timeout=PATIENCE_SECONDS)
-        if asked.answer.done():
-            return asked.answer.result()
-        if asked.before:
-            return asked.before
+    async def _get(self, key: FunctionId | None, read: Callable[[], _Result]) -> _Result:
+        query: _CachedQuery[_Result] | None = self._queries.get(key)
+        if query is None or query.is_stale:
+            self._queries = {key: cached for key, cached in self._queries.items() if not cached.is_stale}
+            previous = query.result if query else None
+            task = asyncio.create_task(self._readers.run(read))
+            query = self._queries[key] = _CachedQuery(task, previous, self._system)
+        await asyncio.wait((query.task,), timeout=MAX_WAIT_SECONDS)
+        if query.task.done():
+            return query.task.result()
+        if query.previous:
+            return query.previous
         raise DependencyUnavailable("invocation statistics are being computed; retry in a few seconds")
 
 
-class _Asked(Generic[Found]):
-    """A query, with the answer to the one before."""
+class _CachedQuery(Generic[_Result]):
+    """A query, and the result of the previous one."""
 
-    def __init__(self, answer: asyncio.Task[Found], before: Found | None, system: System) -> None:
+    def __init__(self, task: asyncio.Task[_Result], previous: _Result | None, system: System) -> None:
         self._system = system
-        self.answer = answer
-        self.before = before
-        self._answered_at = float("inf")
-        answer.add_done_callback(self._done)
+        self.task = task
+        self.previous = previous
+        self._finished_at = float("inf")
+        task.add_done_callback(self._on_done)
 
     @property
-    def is_old(self) -> bool:
-        """Whether the answer is older than FRESH_SECONDS."""
-        return self._system.monotonic() - self._answered_at > FRESH_SECONDS
+    def is_stale(self) -> bool:
+        """Whether the result is older than CACHE_SECONDS."""
+        return self._system.monotonic() - self._finished_at > CACHE_SECONDS
 
     @property
-    def found(self) -> Found | None:
+    def result(self) -> _Result | None:
         """What the query returned; None if it is running or has failed."""
-        done = self.answer.done() and not self.answer.cancelled() and self.answer.exception() is None
-        return self.answer.result() if done else None
+        done = self.task.done() and not self.task.cancelled() and self.task.exception() is None
+        return self.task.result() if done else None
 
-    def _done(self, answer: asyncio.Task[Found]) -> None:
-        self._answered_at = self._system.monotonic()
-        if not answer.cancelled():
-            answer.exception()  # marks the error as read, in case no reader waits any more
+    def _on_done(self, task: asyncio.Task[_Result]) -> None:
+        self._finished_at = self._system.monotonic()
+        if not task.cancelled():
+            task.exception()  # marks the error as read, in case no reader waits any more
 
 
-# Counts functions' calls where there is no Prometheus, as on the local platform.
+# Counts invocations where there is no Prometheus, as on the local platform.
 #
-# Function instances are polled every 10 seconds; counts are kept in memory for an hour, their sums for a day.
+# Function instances are polled every 10 seconds. Counts are kept in memory for an hour, and their sums for a
+# day.
 
-ROUND_SECONDS: Final = 10.0
+POLL_SECONDS: Final = 10.0
 """Seconds between two polls; shorter than an idle instance lives."""
 _MINUTE: Final = 60.0
-_SLOTS: Final = 3600 // SLOT_SECONDS
-"""Sums of one hour."""
+_SLOTS_PER_HOUR: Final = 3600 // SLOT_SECONDS
 
 Durations = Mapping[tuple[str, float], int]
-"""Calls since the instance's start, by status and upper bound of their duration in seconds."""
+"""Invocations since the instance started, by status and duration bucket in seconds."""
 
 
 class Instance(NamedTuple):
@@ -177,23 +177,23 @@ class Instance(NamedTuple):
 class Instances(Protocol):
     """Reads the counts of all function instances."""
 
-    def look(self) -> Iterable[Instance]:
-        """Return the instances that answer. Raises DependencyUnavailable if they cannot be listed."""
+    def scrape(self) -> Iterable[Instance]:
+        """Return the instances that respond. Raises DependencyUnavailable if they cannot be listed."""
 
     def close(self) -> None:
         """Close all connections."""
 
 
 @dataclass
-class _Span:
-    """Calls and pods of a function in one interval."""
+class _Interval:
+    """The invocations and pods of a function in one interval."""
 
     calls: Counter[tuple[str, float]] = field(default_factory=Counter)
     pods: set[str] = field(default_factory=set)
 
 
-class CallCounter:
-    """See CallHistory. One run at a time; histories may be read by any thread."""
+class InvocationCounter:
+    """See StatisticsSource. Only one thread may poll, but any thread may read."""
 
     def __init__(
         self, instances: Instances, clock: Callable[[], float] | None = None, system: System = REAL
@@ -201,59 +201,61 @@ class CallCounter:
         self._instances = instances
         self._clock = clock or system.time
         self._lock = system.lock()
-        self._counted: dict[str, tuple[float, Durations]] = {}
-        """By pod, also of pods that did not answer last time, so that no call counts twice."""
-        self._spans: dict[FunctionId, deque[tuple[float, _Span]]] = {}
+        self._last_counts: dict[str, tuple[float, Durations]] = {}
+        """By pod. Includes pods that missed the last poll, so that no invocation is counted twice."""
+        self._spans: dict[FunctionId, deque[tuple[float, _Interval]]] = {}
         self._sums = defaultdict[int, Counter[tuple[FunctionId, str]]](Counter)
-        """Calls by function and status, for each SLOT_SECONDS of a day."""
-        self._began = self._clock()
+        """Invocations by function and status, for each SLOT_SECONDS of a day."""
+        self._started_at = self._clock()
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Poll all instances once; return how many there are. Raises DependencyUnavailable."""
-        found = list(self._instances.look())
-        spans = defaultdict[FunctionId, _Span](_Span)
-        for one in found:
-            spans[one.function].pods.add(one.pod)
-            _, before = self._counted.get(one.pod, (0, {}))
-            spans[one.function].calls += _growth(before, one.durations)
-            self._counted[one.pod] = self._clock(), one.durations
+        instances = list(self._instances.scrape())
+        spans = defaultdict[FunctionId, _Interval](_Interval)
+        for instance in instances:
+            spans[instance.function].pods.add(instance.pod)
+            _, previous = self._last_counts.get(instance.pod, (0, {}))
+            spans[instance.function].calls += _increase(previous, instance.durations)
+            self._last_counts[instance.pod] = self._clock(), instance.durations
         with self._lock:
             for function, span in spans.items():
                 self._spans.setdefault(function, deque()).append((self._clock(), span))
                 for (status, bound), count in span.calls.items():
                     if count and math.isinf(bound):
                         self._sums[self._slot()][function, status] += count
-            self._forget()
-        return len(found)
+            self._evict_expired()
+        return len(instances)
 
     def history(self, function: FunctionId) -> History:
-        minutes = [_Span() for _ in range(MINUTES)]
+        minutes = [_Interval() for _ in range(MINUTES)]
         now = self._clock()
         with self._lock:
-            for moment, span in self._spans.get(function, ()):
-                age = int((now - moment) / _MINUTE)
+            for polled_at, span in self._spans.get(function, ()):
+                age = int((now - polled_at) / _MINUTE)
                 if age < MINUTES:
                     minutes[-1 - age].calls += span.calls
                     minutes[-1 - age].pods |= span.pods
         return History(
-            calls=[sum(_all(one.calls, math.inf)) for one in minutes],
-            errors=[one.calls["error", math.inf] for one in minutes],
-            median=[quantile(0.5, one.calls) for one in minutes],
-            slow=[quantile(0.95, one.calls) for one in minutes],
-            instances=[len(one.pods) for one in minutes],
+            calls=[sum(_bucket_counts(minute.calls, math.inf)) for minute in minutes],
+            errors=[minute.calls["error", math.inf] for minute in minutes],
+            median=[quantile(0.5, minute.calls) for minute in minutes],
+            slow=[quantile(0.95, minute.calls) for minute in minutes],
+            instances=[len(minute.pods) for minute in minutes],
         )
 
-    def day(self) -> Day:
-        functions = defaultdict[str, Hours](Hours)
+    def day(self) -> DailyCounts:
+        functions = defaultdict[str, HourlyCounts](HourlyCounts)
         with self._lock:
             for slot, sums in self._sums.items():
-                hour = HOURS - 1 - (self._slot() - slot) // _SLOTS
+                hour = HOURS - 1 - (self._slot() - slot) // _SLOTS_PER_HOUR
                 for (function, status), count in sums.items() if hour >= 0 else ():
-                    own = functions[function.name]
-                    own.calls[hour] += count
-                    own.errors[hour] += count if status == "error" else 0
-        began = datetime.datetime.fromtimestamp(self._began, datetime.UTC)
-        return Day(functions=functions, since=began if self._clock() - self._began < HOURS * 3600 else None)
+                    counts = functions[function.name]
+                    counts.calls[hour] += count
+                    counts.errors[hour] += count if status == "error" else 0
+        started_at = datetime.datetime.fromtimestamp(self._started_at, datetime.UTC)
+        return DailyCounts(
+            functions=functions, since=started_at if self._clock() - self._started_at < HOURS * 3600 else None
+        )
 
     def close(self) -> None:
         self._instances.close()
@@ -261,28 +263,30 @@ class CallCounter:
     def _slot(self) -> int:
         return int(self._clock() // SLOT_SECONDS)
 
-    def _forget(self) -> None:
+    def _evict_expired(self) -> None:
         oldest = self._clock() - MINUTES * _MINUTE
-        self._counted = {pod: one for pod, one in self._counted.items() if one[0] >= oldest}
+        self._last_counts = {pod: counts for pod, counts in self._last_counts.items() if counts[0] >= oldest}
         for function, spans in list(self._spans.items()):
             while spans and spans[0][0] < oldest:
                 spans.popleft()
             if not spans:
                 del self._spans[function]
-        for slot in [slot for slot in self._sums if slot <= self._slot() - HOURS * _SLOTS]:
+        for slot in [slot for slot in self._sums if slot <= self._slot() - HOURS * _SLOTS_PER_HOUR]:
             del self._sums[slot]
 
 
-def _growth(before: Durations, now: Durations) -> Counter[tuple[str, float]]:
-    """Return the calls since the last poll; a restarted instance counts from zero."""
-    began_again = any(now.get(key, 0) < count for key, count in before.items())
-    return Counter({key: count - (0 if began_again else before.get(key, 0)) for key, count in now.items()})
+def _increase(previous: Durations, current: Durations) -> Counter[tuple[str, float]]:
+    """Return the invocations since the last poll. A restarted instance counts from zero."""
+    restarted = any(current.get(key, 0) < count for key, count in previous.items())
+    return Counter(
+        {key: count - (0 if restarted else previous.get(key, 0)) for key, count in current.items()}
+    )
 
 
-def quantile(level: float, calls: Mapping[tuple[str, float], int]) -> float:
-    """Return the quantile of the calls' seconds, interpolated as in Prometheus; NaN without calls."""
-    bounds = sorted({bound for _, bound in calls})
-    counts = [sum(_all(calls, bound)) for bound in bounds]
+def quantile(level: float, buckets: Mapping[tuple[str, float], int]) -> float:
+    """Return a duration quantile, interpolated as in Prometheus. NaN if there are no invocations."""
+    bounds = sorted({bound for _, bound in buckets})
+    counts = [sum(_bucket_counts(buckets, bound)) for bound in bounds]
     if not counts or not counts[-1]:
         return math.nan
     rank = level * counts[-1]
@@ -292,6 +296,6 @@ def quantile(level: float, calls: Mapping[tuple[str, float], int]) -> float:
     return math.nan
 
 
-def _all(calls: Mapping[tuple[str, float], int], bound: float) -> Iterator[int]:
-    """Yield the counts of calls within a bound, for all statuses."""
-    return (count for (_, own), count in calls.items() if own == bound)
+def _bucket_counts(buckets: Mapping[tuple[str, float], int], bound: float) -> Iterator[int]:
+    """Yield the invocation counts of one bucket, for all statuses."""
+    return (count for (_, upper_bound), count in buckets.items() if upper_bound == bound)

@@ -1,4 +1,4 @@
-"""Which functions take which events of others, and what follows from their answers."""
+"""Indexes functions' subscriptions to custom events, and analyses the chains that they form."""
 
 import functools
 import json
@@ -8,178 +8,187 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.field_readers import third_party_of
+from automation.events.field_readers import tenant_of
 from automation.events.filters import Filter
 from automation.events.model import FunctionId
-from automation.events.parser import is_foreign
+from automation.events.parser import is_custom_type
 from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import OURS
 from state_storage.system import REAL, System
 
-# Finds the functions that an event starts, by their `on:`. Pure but for the table, which others replace.
+# Finds an event's subscribers by their `spec.on`. Pure, except for the index, which the watcher replaces.
 #
-# A function takes events of its own third party, and of the sources that the environment shares. The
-# platform's own events, such as functions' answers, have to be named by their type: whoever takes all events
-# of a source means other events, and would otherwise hear its own answers.
+# A function receives its own tenant's events, and events from the environment's shared sources. The
+# platform's own events, such as function responses, must be named by their exact type. Otherwise a function
+# that subscribes to all events of a source would receive its own responses.
 
 Attributes = Mapping[str, Any]
 
 ANY_SOURCE: Final = "*"
-"""Shares all sources that are no third party's."""
+"""Shares every source that does not belong to a tenant."""
 
 
-class Said(NamedTuple):
-    """What a function says of events, as JSON texts of its configuration."""
+class Subscription(NamedTuple):
+    """A function's `spec.on` and `spec.answers`, as JSON strings."""
 
     on: str = ""
     answers: str = ""
 
 
-Takers = Mapping[FunctionId, tuple[Filter, ...]]
+FiltersByFunction = Mapping[FunctionId, tuple[Filter, ...]]
 """Functions with filters that name the same type."""
-_ANY: Final = "*"
-"""Stands for any rest of a type, and for the type where a filter names none."""
-_LONGEST: Final = 64
-"""Functions are found by so many characters of a type's beginning; their filters compare the others."""
+_WILDCARD: Final = "*"
+"""Matches any suffix of a type. Also the key for filters that name no type."""
+_MAX_PREFIX_LENGTH: Final = 64
+"""Length of the type prefix by which functions are indexed. Their filters compare the rest."""
 
 
 class Subscribers:
-    """The functions of an environment that take events. `shared` are sources, with `*` for any rest."""
+    """The subscribers of an environment. `shared` lists shared sources, which may end in `*`."""
 
     def __init__(self, shared: Iterable[str] = ()) -> None:
         self._shared = frozenset(shared)
-        self._beginnings = tuple(each[:-1] for each in self._shared if each.endswith("*") and each != "*")
-        self._said: Mapping[FunctionId, Said] = {}
-        self._takers: Mapping[str, Takers] = {}
-        """By type. A change makes new ones, as events are compared meanwhile."""
+        self._shared_prefixes = tuple(
+            source[:-1] for source in self._shared if source.endswith("*") and source != "*"
+        )
+        self._subscriptions: Mapping[FunctionId, Subscription] = {}
+        self._by_type: Mapping[str, FiltersByFunction] = {}
+        """Copied on write, because events are matched concurrently."""
 
     @property
-    def said(self) -> Mapping[FunctionId, Said]:
-        """What functions say, as far as they say anything."""
-        return self._said
+    def subscriptions(self) -> Mapping[FunctionId, Subscription]:
+        """The subscription of each function that has one."""
+        return self._subscriptions
 
-    def replace(self, functions: Mapping[FunctionId, Said]) -> None:
-        """Set all functions that say anything."""
-        takers: dict[str, dict[FunctionId, tuple[Filter, ...]]] = {}
-        for function, said in functions.items():
-            for name, filters in _filters(said.on).items():
-                takers.setdefault(name, {})[function] = filters
-        self._said, self._takers = dict(functions), takers
+    def replace(self, functions: Mapping[FunctionId, Subscription]) -> None:
+        """Replace all subscriptions."""
+        by_type: dict[str, dict[FunctionId, tuple[Filter, ...]]] = {}
+        for function, subscription in functions.items():
+            for name, filters in _parse_filters(subscription.on).items():
+                by_type.setdefault(name, {})[function] = filters
+        self._subscriptions, self._by_type = dict(functions), by_type
 
-    def put(self, function: FunctionId, said: Said) -> None:
-        """Add or change a function, or remove one that says nothing any more."""
-        before = self._said.get(function, Said())
-        if before == said:
+    def put(self, function: FunctionId, subscription: Subscription) -> None:
+        """Add or update a function's subscription. An empty subscription removes it."""
+        previous = self._subscriptions.get(function, Subscription())
+        if previous == subscription:
             return
-        wanted, takers = _filters(said.on), dict(self._takers)
-        for name in {*_filters(before.on), *wanted}:
-            takers[name] = _with(takers.get(name, {}), function, wanted.get(name))
-            if not takers[name]:
-                del takers[name]
-        self._said = _with(self._said, function, None if said == Said() else said)
-        self._takers = takers
+        filters, by_type = _parse_filters(subscription.on), dict(self._by_type)
+        for name in {*_parse_filters(previous.on), *filters}:
+            by_type[name] = _copy_with(by_type.get(name, {}), function, filters.get(name))
+            if not by_type[name]:
+                del by_type[name]
+        self._subscriptions = _copy_with(
+            self._subscriptions, function, None if subscription == Subscription() else subscription
+        )
+        self._by_type = by_type
 
-    def may_take(self, event_type: str) -> bool:
-        """Return whether there may be functions for events of a type. It is asked for every event."""
-        takers = self._takers
-        return any(name in takers for name in _names(event_type))
+    def may_match(self, event_type: str) -> bool:
+        """Return whether an event type may have subscribers. Called for every event."""
+        by_type = self._by_type
+        return any(name in by_type for name in _index_keys(event_type))
 
-    def of(self, event: Attributes) -> list[FunctionId]:
-        """Return the functions that an event starts, sorted."""
-        owner, is_shared = third_party_of(event), self._shares(event)
-        return self._found(event, lambda function: is_shared or function.third_party_id == owner)
+    def matching(self, event: Attributes) -> list[FunctionId]:
+        """Return an event's subscribers, sorted."""
+        tenant, is_shared = tenant_of(event), self._is_shared_source(event)
+        return self._match(event, lambda function: is_shared or function.third_party_id == tenant)
 
-    def of_others(self, event: Attributes) -> list[FunctionId]:
-        """Return the functions that an event would start if it were of their third party, sorted."""
-        owner = third_party_of(event)
-        return self._found(event, lambda function: function.third_party_id != owner)
+    def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
+        """Return the functions that would match if the event belonged to their tenant, sorted."""
+        tenant = tenant_of(event)
+        return self._match(event, lambda function: function.third_party_id != tenant)
 
-    def _found(self, event: Attributes, may_take: Callable[[FunctionId], bool]) -> list[FunctionId]:
-        takers, event_type = self._takers, event["type"]
+    def _match(self, event: Attributes, is_eligible: Callable[[FunctionId], bool]) -> list[FunctionId]:
+        by_type, event_type = self._by_type, event["type"]
         if event_type == START_EVENT or (event_type == PING and OURS.items() <= event.items()):
             return []
         return sorted(
             {
                 function
-                for name in _names(event_type)
-                for function, filters in takers.get(name, {}).items()
-                if may_take(function)
+                for name in _index_keys(event_type)
+                for function, filters in by_type.get(name, {}).items()
+                if is_eligible(function)
                 for matches in filters
-                if matches(event) and not _answered_itself(function, event)
+                if matches(event) and not _is_own_response(function, event)
             }
         )
 
-    def types_of(self, third_party: str) -> list[str]:
-        """Return the types that functions of a third party name in full, sorted."""
+    def types_of(self, tenant: str) -> list[str]:
+        """Return the exact types that a tenant's functions subscribe to, sorted."""
         return sorted(
             name
-            for name, takers in self._takers.items()
-            if not name.endswith(_ANY) and any(one.third_party_id == third_party for one in takers)
+            for name, subscribers in self._by_type.items()
+            if not name.endswith(_WILDCARD)
+            and any(function.third_party_id == tenant for function in subscribers)
         )
 
-    def _shares(self, event: Attributes) -> bool:
+    def _is_shared_source(self, event: Attributes) -> bool:
         source = event["source"]
-        if source in self._shared or source.startswith(self._beginnings):
+        if source in self._shared or source.startswith(self._shared_prefixes):
             return True
-        return ANY_SOURCE in self._shared and not third_party_of(event)
+        return ANY_SOURCE in self._shared and not tenant_of(event)
 
 
-def _names(event_type: str) -> Iterator[str]:
-    """Yield what filters may name a type by: in full, or by a beginning unless it is the platform's."""
+def _index_keys(event_type: str) -> Iterator[str]:
+    """Yield the index keys for a type: the type itself and, for custom events, its prefixes."""
     yield event_type
-    if is_foreign(event_type):
-        yield from (event_type[:length] + _ANY for length in range(min(len(event_type), _LONGEST) + 1))
+    if is_custom_type(event_type):
+        yield from (
+            event_type[:length] + _WILDCARD for length in range(min(len(event_type), _MAX_PREFIX_LENGTH) + 1)
+        )
 
 
-def _with(known: Mapping[FunctionId, Any], function: FunctionId, value: Any) -> dict[FunctionId, Any]:
-    """Return a copy with another value of one function; None: without that function."""
-    found = dict(known)
+def _copy_with(mapping: Mapping[FunctionId, Any], function: FunctionId, value: Any) -> dict[FunctionId, Any]:
+    """Return a copy with one function's value replaced, or removed if the value is None."""
+    copy = dict(mapping)
     if value is None:
-        found.pop(function, None)
+        copy.pop(function, None)
     else:
-        found[function] = value
-    return found
+        copy[function] = value
+    return copy
 
 
-def _filters(on: str) -> dict[str, tuple[Filter, ...]]:
-    """Return filters by type; none of a text that somebody spoilt in the cluster, as drift checks tell."""
-    found: dict[str, tuple[Filter, ...]] = {}
+def _parse_filters(on: str) -> dict[str, tuple[Filter, ...]]:
+    """Return filters by type. A corrupted annotation has none, and drift detection reports it."""
+    filters: dict[str, tuple[Filter, ...]] = {}
     try:
         for entry in json.loads(on or "[]"):
             matches = matcher(entry)
-            for said in types_of(entry) or (_ANY,):
-                name = said[:-1][:_LONGEST] + _ANY if said.endswith(_ANY) else said
-                found[name] = (*found.get(name, ()), matches)
+            for event_type in types_of(entry) or (_WILDCARD,):
+                name = (
+                    event_type[:-1][:_MAX_PREFIX_LENGTH] + _WILDCARD
+                    if event_type.endswith(_WILDCARD)
+                    else event_type
+                )
+                filters[name] = (*filters.get(name, ()), matches)
     except (ValueError, TypeError, KeyError, AttributeError):
         return {}
-    return found
+    return filters
 
 
-def _answered_itself(function: FunctionId, event: Attributes) -> bool:
-    """Return whether an event is a function's own plain answer, which would start it for ever."""
+def _is_own_response(function: FunctionId, event: Attributes) -> bool:
+    """Return whether an event is the function's own response, which would invoke it forever."""
     if not event["type"].startswith(f"{NEWER}response."):
         return False
     return bool(event["source"] == f"io.knative.lambda/{function.name}")
 
 
-# Chains of functions that start each other: who starts whom, circles, and the longest chain.
+# Analyses chains of functions that invoke each other: their routes, cycles and maximum length.
 #
-# Functions say so themselves, by `on` and `answers` of their specifications.
-#
-# Types alone are compared: what else a filter asks for is known with an event only. A function hears of
-# others of its own third party.
+# The chains follow from `spec.on` and `spec.answers`. Only types are compared, because the other filter
+# conditions need an actual event. Only functions of the same tenant are connected.
 
 HOPS: Final = "hops"
-"""Extension attribute: how many functions were started one by another, up to this event."""
-MOST_HOPS: Final = 100
-"""Functions that start each other in a circle are stopped after so many; RabbitMQ's Broker never does."""
+"""Extension attribute with the number of chained invocations that led to this event."""
+MAX_HOPS: Final = 100
+"""Maximum length of a chain. The RabbitMQ Broker never stops a loop by itself."""
 
 
 @dataclass(frozen=True)
-class Link:
-    """What one function takes and answers with, as types; `*` at the end stands for any rest."""
+class EventTypes:
+    """The event types that a function subscribes to and returns. A final `*` matches any suffix."""
 
     takes: tuple[str, ...] = ()
     answers: tuple[str, ...] = ()
@@ -187,60 +196,80 @@ class Link:
 
 
 @dataclass(frozen=True)
-class Way:
-    """A type of event between a function and others."""
+class EventRoute:
+    """An event type that connects a function with others."""
 
     event_type: str
     functions: tuple[FunctionId, ...]
-    """Those at the other end; none if nobody of its third party sends or takes such events."""
+    """The functions at the other end. Empty if none in the tenant sends or receives the type."""
 
 
 @functools.lru_cache(maxsize=10_000)
-def link(on: str, answers: str) -> Link:
-    """Return the link of a function, whose `on` and `answers` are JSON texts; empty if they are spoilt.
+def parse_event_types(on: str, answers: str) -> EventTypes:
+    """Parse a function's `on` and `answers` JSON strings. The result is empty if they are invalid.
 
-    Each deployment asks for those of all functions, and few have changed.
+    It is cached because every deployment parses those of all functions, and few have changed.
     """
     try:
-        said = json.loads(answers or "{}")
-        takes = tuple(text for entry in json.loads(on or "[]") for text in types_of(entry))
-        return Link(takes, _texts(said.get("types", ())), bool(said.get("mayCircle")))
+        declared = json.loads(answers or "{}")
+        subscribed = tuple(text for entry in json.loads(on or "[]") for text in types_of(entry))
+        return EventTypes(subscribed, _as_tuple(declared.get("types", ())), bool(declared.get("mayCircle")))
     except (ValueError, TypeError, KeyError, AttributeError):
-        return Link()
+        return EventTypes()
 
 
-def told(function: FunctionId, links: Mapping[FunctionId, Link]) -> list[str]:
-    """Return who else takes a function's events, and who takes its answers, as sentences."""
-    own = links[function]
-    others = _of_third_party(function, links)
-    also = {taken: _takers(taken, others, but=function) for taken in own.takes}
-    following = {answer: _takers(answer, others) for answer in own.answers}
+def describe_routing(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -> list[str]:
+    """Return sentences on who else subscribes to a function's events, and to its responses."""
+    types = links[function]
+    others = _in_same_tenant(function, links)
+    co_subscribers = {
+        event_type: _subscribers_of(event_type, others, but=function) for event_type in types.takes
+    }
+    downstream = {returned_type: _subscribers_of(returned_type, others) for returned_type in types.answers}
     return [
-        *(f"{taken} also triggers {_named(names)}" for taken, names in also.items() if names),
-        *(f"the returned event {answer} triggers {_named(names)}" for answer, names in following.items()),
+        *(
+            f"{event_type} also triggers {_format_functions(names)}"
+            for event_type, names in co_subscribers.items()
+            if names
+        ),
+        *(
+            f"the returned event {returned_type} triggers {_format_functions(names)}"
+            for returned_type, names in downstream.items()
+        ),
     ]
 
 
-def around(function: FunctionId, links: Mapping[FunctionId, Link]) -> tuple[list[Way], list[Way]]:
-    """Return what starts a function, and what its answers start."""
-    own, others = links.get(function, Link()), _of_third_party(function, links)
+def routes_of(
+    function: FunctionId, links: Mapping[FunctionId, EventTypes]
+) -> tuple[list[EventRoute], list[EventRoute]]:
+    """Return the incoming and outgoing event routes of a function."""
+    types, others = links.get(function, EventTypes()), _in_same_tenant(function, links)
     senders = {
-        taken: sorted(one for one, each in others.items() if _meet(each.answers, (taken,)))
-        for taken in own.takes
+        event_type: sorted(
+            other for other, other_types in others.items() if _any_overlap(other_types.answers, (event_type,))
+        )
+        for event_type in types.takes
     }
-    takers = {answer: _takers(answer, others) for answer in own.answers}
-    before, after = ([Way(name, tuple(found)) for name, found in ways.items()] for ways in (senders, takers))
-    return before, after
+    subscribers = {returned_type: _subscribers_of(returned_type, others) for returned_type in types.answers}
+    incoming, outgoing = (
+        [EventRoute(name, tuple(functions)) for name, functions in routes.items()]
+        for routes in (senders, subscribers)
+    )
+    return incoming, outgoing
 
 
-def refuse_circle(function: FunctionId, links: Mapping[FunctionId, Link]) -> None:
-    """Raise InvalidEvent if a function would start itself again, and none on the way may do so."""
-    others = {one: each for one, each in _of_third_party(function, links).items() if not each.may_circle}
-    waiting: list[tuple[FunctionId, ...]] = [(function,)] if function in others else []
-    for way in waiting:
-        following = [one for one, each in others.items() if _meet(links[way[-1]].answers, each.takes)]
-        if function in following:
-            steps = " → ".join(map(str, (*way, function)))
+def reject_cycle(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -> None:
+    """Raise InvalidEvent if a function would invoke itself and no function in the cycle allows it."""
+    others = {
+        other: types for other, types in _in_same_tenant(function, links).items() if not types.may_circle
+    }
+    paths: list[tuple[FunctionId, ...]] = [(function,)] if function in others else []
+    for path in paths:
+        downstream = [
+            other for other, types in others.items() if _any_overlap(links[path[-1]].answers, types.takes)
+        ]
+        if function in downstream:
+            steps = " → ".join(map(str, (*path, function)))
             remedy = (
                 "subscribe to other events, or set answers: {types: […], mayCircle: true} if the handler "
                 "ends the loop"
@@ -249,19 +278,16 @@ def refuse_circle(function: FunctionId, links: Mapping[FunctionId, Link]) -> Non
                 f"spec.answers: these functions would trigger each other in a loop: {steps}; {remedy}",
                 public=f"spec.answers: {function} would trigger itself in a loop; {remedy}",
             )
-        for one in following:
-            del others[one]  # one way to each is enough
-            waiting.append((*way, one))
+        for other in downstream:
+            del others[other]  # one path to each function is enough
+            paths.append((*path, other))
 
 
 def next_hop(function: FunctionId, attributes: Mapping[str, str]) -> str:
-    """Return the number of functions in a chain that an event makes longer by one.
-
-    Raises InvalidEvent if these are too many.
-    """
-    said = attributes.get(HOPS, "")
-    hops = int(said) if said.isascii() and said.isdecimal() and len(said) < 9 else 0
-    if hops >= MOST_HOPS:
+    """Return the incremented hop count of an event. Raises InvalidEvent above MAX_HOPS."""
+    value = attributes.get(HOPS, "")
+    hops = int(value) if value.isascii() and value.isdecimal() and len(value) < 9 else 0
+    if hops >= MAX_HOPS:
         raise InvalidEvent(
             f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
             f"{hops} invocations, which may be a loop"
@@ -269,113 +295,119 @@ def next_hop(function: FunctionId, attributes: Mapping[str, str]) -> str:
     return str(hops + 1)
 
 
-def _named(functions: Iterable[FunctionId]) -> str:
+def _format_functions(functions: Iterable[FunctionId]) -> str:
     return ", ".join(map(str, functions)) or "no function"
 
 
-def _of_third_party(function: FunctionId, links: Mapping[FunctionId, Link]) -> dict[FunctionId, Link]:
-    return {one: each for one, each in links.items() if one.third_party_id == function.third_party_id}
+def _in_same_tenant(
+    function: FunctionId, links: Mapping[FunctionId, EventTypes]
+) -> dict[FunctionId, EventTypes]:
+    return {other: types for other, types in links.items() if other.third_party_id == function.third_party_id}
 
 
-def _takers(
-    event_type: str, links: Mapping[FunctionId, Link], but: FunctionId | None = None
+def _subscribers_of(
+    event_type: str, links: Mapping[FunctionId, EventTypes], but: FunctionId | None = None
 ) -> list[FunctionId]:
-    return sorted(one for one, each in links.items() if one != but and _meet((event_type,), each.takes))
+    return sorted(
+        function
+        for function, types in links.items()
+        if function != but and _any_overlap((event_type,), types.takes)
+    )
 
 
-def _meet(some: Iterable[str], others: Iterable[str]) -> bool:
-    """Return whether an event can have a type of both."""
+def _any_overlap(patterns: Iterable[str], others: Iterable[str]) -> bool:
+    """Return whether some event type matches a pattern of both lists."""
     others = tuple(others)
-    return any(_overlap(one, other) for one in some for other in others)
+    return any(_overlap(pattern, other) for pattern in patterns for other in others)
 
 
-def _overlap(one: str, other: str) -> bool:
-    if one.endswith(_ANY) and other.endswith(_ANY):
-        return one[:-1].startswith(other[:-1]) or other[:-1].startswith(one[:-1])
-    if one.endswith(_ANY):
-        one, other = other, one
-    return one.startswith(other[:-1]) if other.endswith(_ANY) else one == other
+def _overlap(pattern: str, other: str) -> bool:
+    if pattern.endswith(_WILDCARD) and other.endswith(_WILDCARD):
+        return pattern[:-1].startswith(other[:-1]) or other[:-1].startswith(pattern[:-1])
+    if pattern.endswith(_WILDCARD):
+        pattern, other = other, pattern
+    return pattern.startswith(other[:-1]) if other.endswith(_WILDCARD) else pattern == other
 
 
-def _texts(value: Any) -> tuple[str, ...]:
+def _as_tuple(value: Any) -> tuple[str, ...]:
     return (value,) if isinstance(value, str) else tuple(value)
 
 
 _LOG: Final = logging.getLogger(__name__)
 
-# Keeps the table of functions' `on:` as the cluster has it, in a thread of its own.
+# Keeps the subscription index in sync with the cluster, in a thread of its own.
 #
-# Every replica does so: any of them may get the next event. Until the first list is read events are not
-# taken, and come again. Later the last known state counts while the API server is away; nothing can change
-# meanwhile.
+# Every replica does this, because any of them may receive the next event. Events are rejected for redelivery
+# until the first list is read. After that, the last known state applies while the API server is unavailable,
+# since nothing can change then.
 
 _WATCH_SECONDS: Final = 240.0
 """After this time all functions are listed again."""
-_FIRST_WAIT_SECONDS: Final = 0.5
-_LONGEST_WAIT_SECONDS: Final = 10.0
+_INITIAL_BACKOFF_SECONDS: Final = 0.5
+_MAX_BACKOFF_SECONDS: Final = 10.0
 
 
 class SubscriptionSource(Protocol):
-    """Reads what functions say of events."""
+    """Reads functions' subscriptions."""
 
-    def all(self) -> tuple[dict[FunctionId, Said], str]:
-        """Return it by function, and the version for `changes`. Raises DependencyUnavailable."""
+    def list_all(self) -> tuple[dict[FunctionId, Subscription], str]:
+        """Return subscriptions by function, and the version for `watch`. Raises DependencyUnavailable."""
 
-    def changes(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Said]]:
-        """Yield changes as they happen, for at most `seconds`; of a function that is gone nothing is said.
+    def watch(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Subscription]]:
+        """Yield changes for up to `seconds`. A deleted function has an empty subscription.
 
         Raises DependencyUnavailable.
         """
 
     def close(self) -> None:
-        """Close all connections, which ends `changes`."""
+        """Close all connections, which ends `watch`."""
 
 
 class SubscriptionWatcher:
-    """Follows one source from `start` to `close`."""
+    """Watches one source from `start` until `close`."""
 
     def __init__(self, source: SubscriptionSource, subscribers: Subscribers, system: System = REAL) -> None:
         self._system = system
         self._source = source
         self._subscribers = subscribers
-        self._known = system.event()
+        self._loaded = system.event()
         self._closed = system.event()
 
     def start(self) -> None:
-        """Begin to follow."""
-        self._system.spawn(self._follow, "subscriptions")
+        """Start watching."""
+        self._system.spawn(self._watch, "subscriptions")
 
-    def read(self) -> str:
-        """Read what all functions say, and return the version of that. Raises DependencyUnavailable."""
-        functions, version = self._source.all()
+    def load(self) -> str:
+        """Load all subscriptions and return their version. Raises DependencyUnavailable."""
+        functions, version = self._source.list_all()
         self._subscribers.replace(functions)
-        self._known.set()
+        self._loaded.set()
         return version
 
-    def require(self) -> None:
-        """Raise DependencyUnavailable until functions are known."""
-        if not self._known.is_set():
+    def require_loaded(self) -> None:
+        """Raise DependencyUnavailable until the subscriptions are loaded."""
+        if not self._loaded.is_set():
             raise DependencyUnavailable("event subscriptions have not been loaded yet")
 
     def close(self) -> None:
-        """Follow no more."""
+        """Stop watching."""
         self._closed.set()
         self._source.close()
 
-    def _follow(self) -> None:
-        wait = _FIRST_WAIT_SECONDS
+    def _watch(self) -> None:
+        backoff = _INITIAL_BACKOFF_SECONDS
         while not self._closed.is_set():
-            began = self._system.monotonic()
+            started = self._system.monotonic()
             try:
-                for function, said in self._source.changes(self.read(), _WATCH_SECONDS):
-                    self._subscribers.put(function, said)
+                for function, subscription in self._source.watch(self.load(), _WATCH_SECONDS):
+                    self._subscribers.put(function, subscription)
             except DependencyUnavailable as error:
                 if not self._closed.is_set():
                     _LOG.warning("failed to watch event subscriptions", extra={"kl_error": error.message})
             except Exception:  # a defect must not end the thread
                 _LOG.exception("failed to watch event subscriptions")
-            if self._system.monotonic() - began > _LONGEST_WAIT_SECONDS:
-                wait = _FIRST_WAIT_SECONDS  # and no pause, in which changes would be missed
+            if self._system.monotonic() - started > _MAX_BACKOFF_SECONDS:
+                backoff = _INITIAL_BACKOFF_SECONDS  # reconnect at once, so that no change is missed
             else:
-                self._closed.wait(wait)
-                wait = min(2 * wait, _LONGEST_WAIT_SECONDS)
+                self._closed.wait(backoff)
+                backoff = min(2 * backoff, _MAX_BACKOFF_SECONDS)

@@ -1,4 +1,4 @@
-"""Dead letters: events that could not be delivered, why, and where they are kept."""
+"""The dead-letter model: events that could not be delivered, their causes, and store interfaces."""
 
 import base64
 import datetime
@@ -14,25 +14,26 @@ from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
 
-# The reason of a dead letter, and its cause, which is finer: from the last answer of its receiver.
+# The reason of a dead letter, and its more specific cause, from the receiver's last response.
 #
-# Functions and the service name the error in their answers. Of others only the HTTP status is known. A cause
-# is computed on each read and never stored. Its names come from the platform contract (section 4.4), where
-# that has one.
+# Functions and the control plane name the error in their responses. For other receivers, only the HTTP status
+# is known. A cause is computed on each read and never stored.
 
 RETRIES_EXHAUSTED: Final = "retry_exhausted"
 REJECTED: Final = "rejected"
 UNDELIVERED: Final = "undelivered"
 REASONS: Final = (RETRIES_EXHAUSTED, REJECTED, UNDELIVERED)
-"""All retries failed; refused by the receiver for good; unknown."""
+"""All retries failed; permanently rejected by the receiver; unknown."""
 
 _RABBITMQ_REASONS: Final[Mapping[str, str]] = {
     "rejected": UNDELIVERED,
     "delivery_limit": "delivery_limit",
     "expired": "expired",
 }
-"""Reasons by those of RabbitMQ's own dead-lettering (`x-death`). A RabbitmqSource rejects the events that the
-Broker did not accept."""
+"""Maps the reasons of RabbitMQ's own dead-lettering (`x-death`).
+
+A RabbitmqSource rejects the events that the Broker did not accept.
+"""
 
 SUBSCRIBER_DOWN: Final = "subscriber_down"
 TIMEOUT: Final = "timeout"
@@ -48,7 +49,7 @@ OUTDATED: Final = "plan_outdated"
 REFUSED: Final = "refused"
 UNKNOWN: Final = "unknown"
 
-_BY_STATUS: Final[Mapping[int, str]] = {
+_CAUSE_BY_STATUS: Final[Mapping[int, str]] = {
     400: VALIDATION,
     401: DENIED,
     403: DENIED,
@@ -66,7 +67,7 @@ _BY_STATUS: Final[Mapping[int, str]] = {
     504: TIMEOUT,
 }
 
-_BY_NAME: Final[Mapping[str, str]] = {
+_CAUSE_BY_ERROR_CODE: Final[Mapping[str, str]] = {
     "VALIDATION_ERROR": VALIDATION,
     "RUNTIME_ERROR": RUNTIME,
     "TIMEOUT_ERROR": TIMEOUT,
@@ -74,23 +75,23 @@ _BY_NAME: Final[Mapping[str, str]] = {
     "SYSTEM_ERROR": SYSTEM,
     "not_found": NOT_FOUND,
 }
-"""Causes by a function's `error.code`, and by the service's `error_type` where its status says less."""
+"""Causes by a function's `error.code`, or by the control plane's `error_type` if the status is ambiguous."""
 _STATUS: Final = re.compile(r"-?[0-9]{1,9}")
 _ERROR: Final = re.compile(rb'"error" ?: ?{"code" ?: ?"(\w+)"|"error_type" ?: ?"(\w+)"')
-"""Quotes inside of texts are escaped, so no text of a sender fits."""
+"""Quotes inside JSON strings are escaped, so no sender-controlled string can match."""
 
 
 def reason_of(headers: Mapping[str, Any]) -> str:
-    """Return the reason of a stored letter: the one that was stored with it, else by RabbitMQ's own."""
-    given = headers.get("x-death-reason")
-    if isinstance(given, str):
-        return given
-    # An earlier death may only be the way through a queue that hands events on.
+    """Return a dead letter's stored reason, or else the one derived from RabbitMQ's `x-death`."""
+    stored_reason = headers.get("x-death-reason")
+    if isinstance(stored_reason, str):
+        return stored_reason
+    # An earlier `x-death` entry may only come from a forwarding queue.
     return _RABBITMQ_REASONS.get(str(last_death(headers).get("reason")), UNDELIVERED)
 
 
 def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return what RabbitMQ noted when it last dead-lettered a message by itself; empty: it never did."""
+    """Return the latest `x-death` entry. Empty if RabbitMQ never dead-lettered the message."""
     deaths = headers.get("x-death")
     last = deaths[0] if isinstance(deaths, list) and deaths else None
     return last if isinstance(last, dict) else {}
@@ -98,24 +99,24 @@ def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def cause_of(attributes: Mapping[str, str]) -> str:
     """Return the cause from an event's attributes about its failed delivery."""
-    if named := _named(attributes.get("knativeerrordata", "")):
-        return named
+    if cause := _cause_in_response(attributes.get("knativeerrordata", "")):
+        return cause
     code = attributes.get("knativeerrorcode", "")
     if not _STATUS.fullmatch(code):
         return UNKNOWN
     status = int(code)
     if status < 100:
         return SUBSCRIBER_DOWN
-    return _BY_STATUS.get(status, SYSTEM if status >= 500 else REFUSED)
+    return _CAUSE_BY_STATUS.get(status, SYSTEM if status >= 500 else REFUSED)
 
 
-def _named(encoded: str) -> str:
-    """Return the cause that an answer names, empty for none. Knative keeps only the answer's beginning."""
+def _cause_in_response(encoded: str) -> str:
+    """Return the cause that a response names, or "". Knative stores only the start of a response."""
     try:
-        found = _ERROR.search(base64.b64decode(encoded))
+        match = _ERROR.search(base64.b64decode(encoded))
     except ValueError:
         return ""
-    return _BY_NAME.get((found[1] or found[2]).decode(), "") if found else ""
+    return _CAUSE_BY_ERROR_CODE.get((match[1] or match[2]).decode(), "") if match else ""
 
 
 # A dead letter: an event that could not be delivered, as received and as stored.
@@ -131,24 +132,24 @@ MAX_ATTRIBUTES_BYTES: Final = 64 * 1024
 
 WAITING_KEY: Final = "dlq"
 POISON_KEY: Final = "poison"
-"""Prefixes of routing keys: for waiting letters, and for those that failed again after too many replays."""
+"""Routing key prefixes for waiting dead letters, and for those that exceeded the replay limit."""
 
-REPLAYS: Final = "replaycount"
+REPLAY_COUNT_ATTRIBUTE: Final = "replaycount"
 """Extension attribute: number of replays. It is part of the event, so that every store recognizes an event
 that fails again."""
-EXPLANATIONS: Final = frozenset(("knativeerrorcode", "knativeerrordest", "knativeerrordata"))
+FAILURE_ATTRIBUTES: Final = frozenset(("knativeerrorcode", "knativeerrordest", "knativeerrordata"))
 """Extension attributes for a failed delivery (Knative Eventing, kncloudevents)."""
-REFUSAL: Final = "deadletter"
-"""Extension attribute of a function's response that contains an event it refused for good."""
+REJECTION_ATTRIBUTE: Final = "deadletter"
+"""Extension attribute of a function's response that contains a permanently rejected event."""
 
 _PREFIXES: Final = ("network.notifi.lambda.", "io.knative.lambda.")
-_RETRIED: Final = frozenset((404, 408, 409, 429))
+_RETRYABLE_STATUSES: Final = frozenset((404, 408, 409, 429))
 _MAX_SHORT_BYTES: Final = 255
 """Maximum size of AMQP's short strings: routing keys, message ids, content types."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Letter:
+class DeadLetter:
     """An event that the dead letter sink received."""
 
     attributes: Mapping[str, str]
@@ -163,7 +164,7 @@ class Letter:
     @property
     def replays(self) -> int:
         """Number of earlier replays."""
-        return replays_of(self.attributes)
+        return replay_count(self.attributes)
 
     @property
     def reason(self) -> str:
@@ -172,7 +173,7 @@ class Letter:
         if not _STATUS.fullmatch(code):
             return UNDELIVERED
         status = int(code)
-        return RETRIES_EXHAUSTED if is_worth_a_retry(status) else REJECTED
+        return RETRIES_EXHAUSTED if is_retryable_status(status) else REJECTED
 
     @property
     def cause(self) -> str:
@@ -182,10 +183,10 @@ class Letter:
     def age_seconds(self, now: datetime.datetime) -> float | None:
         """Return the seconds since the event's `time`; None if that is missing or invalid."""
         try:
-            happened = datetime.datetime.fromisoformat(self.attributes.get("time", ""))
+            event_time = datetime.datetime.fromisoformat(self.attributes.get("time", ""))
         except ValueError:
             return None
-        return max(0.0, (now - happened).total_seconds()) if happened.tzinfo else None
+        return max(0.0, (now - event_time).total_seconds()) if event_time.tzinfo else None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -204,11 +205,11 @@ class Message:
     @property
     def beside(self) -> dict[str, Any]:
         """The attributes of an event in binary mode."""
-        own = (name for name in self.headers if name.startswith(PREFIX))
-        return {name.removeprefix(PREFIX): self.headers[name] for name in own}
+        names = (name for name in self.headers if name.startswith(PREFIX))
+        return {name.removeprefix(PREFIX): self.headers[name] for name in names}
 
 
-def receive(headers: Iterable[tuple[str, str]], body: bytes) -> Letter:
+def parse_dead_letter(headers: Iterable[tuple[str, str]], body: bytes) -> DeadLetter:
     """Return the dead letter in an HTTP message, with header names in lower case.
 
     Any content type is accepted. Raises InvalidEvent with every problem if the message is no CloudEvent, or
@@ -217,7 +218,7 @@ def receive(headers: Iterable[tuple[str, str]], body: bytes) -> Letter:
     fields = dict(headers)
     content_type = fields.get("content-type", "")
     structured = is_structured(content_type)
-    attributes = inside(body) if structured else header_attributes(fields)
+    attributes = structured_attributes(body) if structured else header_attributes(fields)
     problems = [
         f"{name}: missing; a dead letter must be a CloudEvent"
         for name in REQUIRED
@@ -230,56 +231,59 @@ def receive(headers: Iterable[tuple[str, str]], body: bytes) -> Letter:
         raise InvalidEvent("invalid dead letter", details=tuple(problems))
     if "traceparent" not in attributes:
         attributes |= {name: fields[name] for name in TRACE if name in fields}
-    return Letter(attributes=attributes, content_type=content_type, body=body, structured=structured)
+    return DeadLetter(attributes=attributes, content_type=content_type, body=body, structured=structured)
 
 
-def is_worth_a_retry(status: int) -> bool:
+def is_retryable_status(status: int) -> bool:
     """Return whether a retry may succeed, by Knative's rules (kncloudevents, SelectiveRetry).
 
     A status below 200 means no response.
     """
-    return status < 200 or status >= 500 or status in _RETRIED
+    return status < 200 or status >= 500 or status in _RETRYABLE_STATUSES
 
 
-def replays_of(attributes: Mapping[str, str]) -> int:
+def replay_count(attributes: Mapping[str, str]) -> int:
     """Return the number of replays in these attributes; an invalid one counts as 0."""
-    text = attributes.get(REPLAYS, "")
+    text = attributes.get(REPLAY_COUNT_ATTRIBUTE, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
 
 
-def keep(letter: Letter, *, retries: int, most_replays: int, now: datetime.datetime) -> Message:
-    """Return the message to store for a letter; `retries` is the number of retries of its delivery.
+def to_stored_message(
+    letter: DeadLetter, *, retries: int, most_replays: int, now: datetime.datetime
+) -> Message:
+    """Return the message to store for a dead letter. `retries` is the delivery's retry count.
 
-    An event that fails again after `most_replays` replays is poison: its routing key leads to a separate
-    queue.
+    An event that fails again after `max_replays` replays is poison, and is routed to a separate queue.
     """
     reason = letter.reason
-    why: dict[str, str | int] = {
+    death_headers: dict[str, str | int] = {
         "x-death-reason": reason,
         "x-death-count": retries if reason == RETRIES_EXHAUSTED else 0,
         "x-original-routing-key": letter.attributes["type"],
     }
-    beside = {} if letter.structured else {f"ce-{name}": text for name, text in letter.attributes.items()}
-    typed = {"content-type": letter.content_type} if letter.content_type else {}
+    attribute_headers = (
+        {} if letter.structured else {f"ce-{name}": text for name, text in letter.attributes.items()}
+    )
+    content_type_header = {"content-type": letter.content_type} if letter.content_type else {}
     return Message(
         routing_key=_routing_key(letter, POISON_KEY if letter.replays >= most_replays else WAITING_KEY),
-        message_id=_short(letter.attributes["id"]),
-        content_type=_short(letter.content_type),
-        headers={**beside, **typed, **why},
+        message_id=_short_string(letter.attributes["id"]),
+        content_type=_short_string(letter.content_type),
+        headers={**attribute_headers, **content_type_header, **death_headers},
         body=letter.body,
         timestamp=now,
     )
 
 
-def _routing_key(letter: Letter, place: str) -> str:
+def _routing_key(letter: DeadLetter, queue_prefix: str) -> str:
     """Return the queue's prefix and the event's type without our prefixes, such as `dlq.build.start`."""
     event_type = letter.attributes["type"]
     for prefix in _PREFIXES:
         event_type = event_type.removeprefix(prefix)
-    return f"{place}.{event_type}".encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
+    return f"{queue_prefix}.{event_type}".encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
 
 
-def inside(body: bytes) -> dict[str, str]:
+def structured_attributes(body: bytes) -> dict[str, str]:
     """Return the attributes of a structured event; empty if the body is not one."""
     try:
         document: Any = json.loads(body)
@@ -294,89 +298,89 @@ def inside(body: bytes) -> dict[str, str]:
     }
 
 
-def _short(text: str) -> str | None:
+def _short_string(text: str) -> str | None:
     return text if 0 < len(text.encode()) <= _MAX_SHORT_BYTES else None
 
 
 # Adds Knative's extension attributes for a failed delivery to an event.
 
-_DATA_BYTES: Final = 768
+_MAX_ERROR_DATA_BYTES: Final = 768
 """Stored bytes of a response: 1024 characters as base64, as in Knative."""
 
 
-def explanations(status: int, destination: str, data: bytes) -> dict[str, str]:
+def failure_attributes(status: int, destination: str, data: bytes) -> dict[str, str]:
     """Return the extension attributes for a failed delivery; status 0 means no response."""
     return {
         "knativeerrorcode": str(status or 500),
         "knativeerrordest": destination,
-        "knativeerrordata": base64.b64encode(data[:_DATA_BYTES]).decode(),
+        "knativeerrordata": base64.b64encode(data[:_MAX_ERROR_DATA_BYTES]).decode(),
     }
 
 
-def with_failure(letter: Letter, told: Mapping[str, str]) -> Letter:
-    """Return a letter with the attributes in `told`, where its mode has them."""
-    attributes = {**letter.attributes, **told}
+def with_failure(letter: DeadLetter, failure: Mapping[str, str]) -> DeadLetter:
+    """Return a dead letter with the `failure` attributes added, according to its content mode."""
+    attributes = {**letter.attributes, **failure}
     if not letter.structured:
         return replace(letter, attributes=attributes)
-    body = json.dumps({**json.loads(letter.body), **told}).encode()
+    body = json.dumps({**json.loads(letter.body), **failure}).encode()
     return replace(letter, attributes=attributes, body=body)
 
 
-def explained(
-    headers: Mapping[str, str], body: bytes, told: Mapping[str, str]
+def add_failure_attributes(
+    headers: Mapping[str, str], body: bytes, failure: Mapping[str, str]
 ) -> tuple[dict[str, str], bytes]:
-    """Return the headers and the body of an event for a dead letter sink, with the attributes in `told`.
+    """Return an event's headers and body for a dead-letter sink, with the `failure` attributes.
 
-    Header names are in lower case. Headers that do not belong to the event are left out. Raises InvalidEvent
+    Header names are in lower case. Headers that do not belong to the event are dropped. Raises InvalidEvent
     for an event that cannot be stored.
     """
-    letter = receive(headers.items(), body)
-    kept = {
+    letter = parse_dead_letter(headers.items(), body)
+    event_headers = {
         name: value
         for name, value in headers.items()
         if name.startswith(PREFIX) or name in ("content-type", *TRACE)
     }
     if not letter.structured:
-        return {**kept, **{PREFIX + name: value for name, value in told.items()}}, body
-    return kept, with_failure(letter, told).body
+        return {**event_headers, **{PREFIX + name: value for name, value in failure.items()}}, body
+    return event_headers, with_failure(letter, failure).body
 
 
 # Interfaces of the dead letter store, and its errors.
 
 
-class LettersFull(DependencyUnavailable):
+class DeadLetterQueueFull(DependencyUnavailable):
     """The dead letter queue is full; nothing was stored."""
 
 
-class LettersUnavailable(DependencyUnavailable):
-    """The store is unreachable or refuses; the letter may have been stored or not."""
+class DeadLetterStoreUnavailable(DependencyUnavailable):
+    """The store is unreachable or failed. The dead letter may or may not have been stored."""
 
 
 class QueueInUse(StackBusy):
-    """Another call has access to the dead letters: only one may at a time."""
+    """Another request has exclusive access to the dead-letter queue."""
 
 
-class TargetRefuses(DependencyUnavailable):
-    """The replay target refuses this event, or all events; the letter was not changed."""
+class ReplayRejected(DependencyUnavailable):
+    """The replay target rejects this event or all events. The dead letter was not changed."""
 
 
-class Letters(Protocol):
+class DeadLetterStore(Protocol):
     """The dead letter store."""
 
     async def put(self, message: Message) -> None:
-        """Return once the message is safely stored. A repeated call stores it twice.
+        """Return once the message is durably stored. A repeated call stores it twice.
 
-        Raises LettersFull or LettersUnavailable.
+        Raises DeadLetterQueueFull or DeadLetterStoreUnavailable.
         """
 
     async def depth(self) -> int:
-        """Return the number of waiting letters. Raises LettersUnavailable."""
+        """Return the number of waiting dead letters. Raises DeadLetterStoreUnavailable."""
 
-    async def poison(self) -> int:
-        """Return the number of poison letters, see DeadLetterQueue. Raises LettersUnavailable."""
+    async def poison_depth(self) -> int:
+        """Return the number of poison dead letters. Raises DeadLetterStoreUnavailable."""
 
     async def check(self) -> None:
-        """Check that letters can be stored. Raises LettersUnavailable."""
+        """Check that dead letters can be stored. Raises DeadLetterStoreUnavailable."""
 
     async def close(self) -> None:
         """Release connections."""
@@ -386,29 +390,29 @@ class DeadLetterQueue(enum.StrEnum):
     """Queues of dead letters."""
 
     WAITING = "waiting"
-    """All letters except poison."""
+    """All dead letters except poison ones."""
     POISON = "poison"
-    """Letters that failed again after too many replays."""
+    """Dead letters that failed again after too many replays."""
 
 
 class Visit(enum.Enum):
-    """Decision about a letter that was read."""
+    """What to do with a dead letter during a scan."""
 
     PASS = "pass"  # noqa: S105 - not a password
     """Skip it."""
     HOLD = "hold"
-    """Take it, with its body."""
+    """Select it, with its body."""
     STOP = "stop"
-    """Skip it, and read no more."""
+    """Skip it and end the scan."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class TakenMessage:
-    """A letter that a session has taken."""
+class SelectedMessage:
+    """A dead letter that a session has selected."""
 
     message: Message
     receipt: Any
-    """Identifies the letter in the store."""
+    """Identifies the dead letter in the store."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -422,30 +426,30 @@ class ReplayTarget:
 
 
 class QueueSession(Protocol):
-    """A session with exclusive access to a queue. At its end, letters that were not removed are requeued."""
+    """Exclusive access to a queue. When it ends, dead letters that were not removed are requeued."""
 
-    async def look(self, wish: Callable[[Message], Visit]) -> tuple[list[TakenMessage], bool]:
-        """Read all letters once; return those that were taken, and whether all were read.
+    async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
+        """Read all dead letters once. Return the selected ones, and whether the scan was complete.
 
-        Every method raises LettersUnavailable.
+        Every method raises DeadLetterStoreUnavailable.
         """
 
     async def target(self) -> ReplayTarget:
         """Return the state of the replay target."""
 
-    async def send(self, held: TakenMessage, message: Message) -> None:
-        """Publish an event, and remove its letter once the event is safely stored. Raises TargetRefuses.
+    async def replay(self, selected: SelectedMessage, message: Message) -> None:
+        """Publish an event, then remove its dead letter. Raises ReplayRejected.
 
-        After an interruption the event may be published and the letter still there: the next replay is then a
-        duplicate.
+        After an interruption, the event may be published while its dead letter remains. The next replay is
+        then a duplicate.
         """
 
-    async def drop(self, held: TakenMessage) -> None:
-        """Delete the letter for good."""
+    async def delete(self, selected: SelectedMessage) -> None:
+        """Delete the dead letter permanently."""
 
 
 class QueueSessions(Protocol):
     """Opens sessions on dead letter queues."""
 
-    def open(self, place: DeadLetterQueue) -> AbstractAsyncContextManager[QueueSession]:
-        """Open a queue for exclusive access. Raises QueueInUse or LettersUnavailable."""
+    def open_runs(self, place: DeadLetterQueue) -> AbstractAsyncContextManager[QueueSession]:
+        """Open a queue for exclusive access. Raises QueueInUse or DeadLetterStoreUnavailable."""

@@ -1,4 +1,4 @@
-"""Dead letters in a folder, as the local platform keeps them, and events that functions refused."""
+"""Stores dead letters in a folder for the local platform, and extracts rejected events."""
 
 import asyncio
 import base64
@@ -16,35 +16,35 @@ from urllib.parse import urlsplit
 import urllib3
 
 from automation.dead_letters.letters import (
-    REFUSAL,
+    REJECTION_ATTRIBUTE,
+    DeadLetter,
     DeadLetterQueue,
-    Letter,
-    LettersUnavailable,
+    DeadLetterStoreUnavailable,
     Message,
     QueueInUse,
     QueueSession,
+    ReplayRejected,
     ReplayTarget,
-    TakenMessage,
-    TargetRefuses,
+    SelectedMessage,
     Visit,
-    explanations,
-    inside,
-    keep,
-    receive,
-    replays_of,
+    failure_attributes,
+    parse_dead_letter,
+    replay_count,
+    structured_attributes,
+    to_stored_message,
 )
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED, TRACE, is_structured
 from state_storage.system import REAL, System
 
-# Dead letters as files in one folder: the store of the local platform.
+# The local platform's dead-letter store, which keeps one file per dead letter in a folder.
 #
 # Each file is `{"received": time, "event": CloudEvent as JSON}`, as emulator.eventing writes it. Replays are
 # posted to a Broker. A file lock admits one process at a time. Each call reads all files, which is fast
-# enough for hundreds of letters, not for thousands.
+# enough for hundreds of dead letters but not for thousands.
 
-_LOCK: Final = ".desk"
-_SECONDS: Final = 10.0
+_LOCK_FILE: Final = ".desk"
+_TIMEOUT_SECONDS: Final = 10.0
 _RETRIES: Final = 5
 """Retries of local Triggers, as in a cluster; only reported, in `x-death-count`."""
 
@@ -59,8 +59,8 @@ class FolderSettings:
     """An event that fails again after this many replays is poison."""
 
 
-class FolderLetters:
-    """See Letters. A letter is stored once its file exists."""
+class FolderDeadLetterStore:
+    """See DeadLetterStore. A dead letter is stored once its file exists."""
 
     def __init__(self, settings: FolderSettings, system: System = REAL) -> None:
         self._settings = settings
@@ -75,20 +75,20 @@ class FolderLetters:
             staging.write_text(json.dumps(document))
             staging.replace(self._settings.folder / name)
         except OSError as error:
-            raise LettersUnavailable("cannot write to the dead-letter directory") from error
+            raise DeadLetterStoreUnavailable("cannot write to the dead-letter directory") from error
 
     async def depth(self) -> int:
-        return len(letters(self._settings, DeadLetterQueue.WAITING))
+        return len(read_dead_letters(self._settings, DeadLetterQueue.WAITING))
 
-    async def poison(self) -> int:
-        return len(letters(self._settings, DeadLetterQueue.POISON))
+    async def poison_depth(self) -> int:
+        return len(read_dead_letters(self._settings, DeadLetterQueue.POISON))
 
     async def check(self) -> None:
         if not self._settings.folder.is_dir():
-            raise LettersUnavailable("the dead-letter directory does not exist")
+            raise DeadLetterStoreUnavailable("the dead-letter directory does not exist")
 
     async def close(self) -> None:
-        """See Letters."""
+        """See DeadLetterStore."""
 
 
 class FolderSessions:
@@ -96,14 +96,14 @@ class FolderSessions:
 
     def __init__(self, settings: FolderSettings) -> None:
         self._settings = settings
-        self._http = urllib3.PoolManager(timeout=_SECONDS, retries=False)
+        self._http = urllib3.PoolManager(timeout=_TIMEOUT_SECONDS, retries=False)
 
     @asynccontextmanager
-    async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
+    async def open_runs(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
         try:
-            lock = (self._settings.folder / _LOCK).open("w")
+            lock = (self._settings.folder / _LOCK_FILE).open("w")
         except OSError as error:
-            raise LettersUnavailable("cannot access the dead-letter directory") from error
+            raise DeadLetterStoreUnavailable("cannot access the dead-letter directory") from error
         with lock:
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -113,63 +113,65 @@ class FolderSessions:
 
 
 class FolderSession:
-    """See QueueSession. The file of a letter stays in its place until the letter is removed."""
+    """See QueueSession. A dead letter's file stays in place until it is removed."""
 
-    def __init__(self, settings: FolderSettings, place: DeadLetterQueue, http: urllib3.PoolManager) -> None:
+    def __init__(
+        self, settings: FolderSettings, queue_kind: DeadLetterQueue, http: urllib3.PoolManager
+    ) -> None:
         self._settings = settings
-        self._place = place
+        self._queue_kind = queue_kind
         self._http = http
 
-    async def look(self, wish: Callable[[Message], Visit]) -> tuple[list[TakenMessage], bool]:
-        held = []
-        for path, message in letters(self._settings, self._place).items():
-            match wish(message):
+    async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
+        selected = []
+        for path, message in read_dead_letters(self._settings, self._queue_kind).items():
+            match visitor(message):
                 case Visit.HOLD:
-                    held.append(TakenMessage(message=message, receipt=path))
+                    selected.append(SelectedMessage(message=message, receipt=path))
                 case Visit.STOP:
-                    return held, False
-        return held, True
+                    return selected, False
+        return selected, True
 
     async def target(self) -> ReplayTarget:
         """See QueueSession. A Broker reports no queue, so the target always counts as ready."""
         return ReplayTarget(waiting=0, takers=1)
 
-    async def send(self, held: TakenMessage, message: Message) -> None:
+    async def replay(self, selected: SelectedMessage, message: Message) -> None:
         await asyncio.to_thread(self._post, message.body)
-        await self.drop(held)
+        await self.delete(selected)
 
-    async def drop(self, held: TakenMessage) -> None:
-        held.receipt.unlink(missing_ok=True)
+    async def delete(self, selected: SelectedMessage) -> None:
+        selected.receipt.unlink(missing_ok=True)
 
     def _post(self, body: bytes) -> None:
         headers = {"content-type": STRUCTURED}
         try:
-            answer = self._http.request("POST", self._settings.target_url, body=body, headers=headers)
+            response = self._http.request("POST", self._settings.target_url, body=body, headers=headers)
         except urllib3.exceptions.HTTPError as error:
-            raise TargetRefuses(f"the Broker did not respond: {error}") from error
-        if answer.status >= 300:
-            said = answer.data[:200].decode(errors="replace")
-            raise TargetRefuses(f"the Broker returned {answer.status}: {said}")
+            raise ReplayRejected(f"the Broker did not respond: {error}") from error
+        if response.status >= 300:
+            detail = response.data[:200].decode(errors="replace")
+            raise ReplayRejected(f"the Broker returned {response.status}: {detail}")
 
 
-def letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Message]:
-    """Return the letters of one queue by their files, oldest first. Raises LettersUnavailable."""
-    found = {}
+def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Message]:
+    """Return a queue's dead letters by file, oldest first. Raises DeadLetterStoreUnavailable."""
+    messages = {}
     try:
         for path in sorted(settings.folder.glob("[!.]*.json")):
             message = _message(json.loads(path.read_bytes()))
-            is_poison = replays_of(inside(message.body)) >= settings.most_replays
+            is_poison = replay_count(structured_attributes(message.body)) >= settings.most_replays
             if is_poison == (place is DeadLetterQueue.POISON):
-                found[path] = message
+                messages[path] = message
     except (OSError, ValueError) as error:
-        raise LettersUnavailable("cannot read the dead-letter directory") from error
-    return found
+        raise DeadLetterStoreUnavailable("cannot read the dead-letter directory") from error
+    return messages
 
 
 def _message(document: dict[str, Any]) -> Message:
-    letter = receive([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
+    letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
     now = datetime.datetime.fromisoformat(document["received"])
-    return keep(letter, retries=_RETRIES, most_replays=1, now=now)
+    return to_stored_message(letter, retries=_RETRIES, most_replays=1, now=now)
 
 
 def _event(message: Message) -> dict[str, Any]:
@@ -182,36 +184,36 @@ def _event(message: Message) -> dict[str, Any]:
     return {**attributes, "data_base64": base64.b64encode(message.body).decode()}
 
 
-# Extracts events that functions refused for good from the responses that contain them.
+# Extracts permanently rejected events from the function responses that contain them.
 #
-# eventing-rabbitmq's dispatcher creates no dead letter for such an event: it counts a 4xx as delivered, and
+# eventing-rabbitmq's dispatcher creates no dead letter for such an event. It counts a 4xx as delivered, and
 # publishes the function's response to the Broker. A Trigger sends these responses to the sink.
 
 
-def refused_event(letter: Letter, host: str) -> Letter:
-    """Return the refused event in a function's response as a dead letter; other letters unchanged.
+def extract_rejected_event(letter: DeadLetter, host: str) -> DeadLetter:
+    """Return the rejected event in a function's response. Other dead letters are not changed.
 
-    `host` is the sink's own host, from the request. A response that another receiver did not accept is a dead
-    letter itself. A response that cannot be read stays unchanged.
+    `host` is the sink's own host, from the request. A response that another receiver did not accept is itself
+    a dead letter. A response that cannot be parsed is not changed.
     """
     destination = letter.attributes.get("knativeerrordest")
-    if REFUSAL not in letter.attributes or (destination and urlsplit(destination).netloc != host):
+    if REJECTION_ATTRIBUTE not in letter.attributes or (destination and urlsplit(destination).netloc != host):
         return letter
     try:
-        return _event_in(letter)
+        return _unwrap_event(letter)
     except (InvalidEvent, ValueError, KeyError, TypeError, AttributeError):
         return letter
 
 
-def _event_in(answer: Letter) -> Letter:
-    data: dict[str, Any] = json.loads(answer.body)
-    refused = data.pop("deadLetter")
-    event = refused["event"]
+def _unwrap_event(response: DeadLetter) -> DeadLetter:
+    data: dict[str, Any] = json.loads(response.body)
+    rejected = data.pop("deadLetter")
+    event = rejected["event"]
     body = base64.b64decode(event.pop("data_base64"), validate=True)
     content_type = event.pop("datacontenttype", "")
     function = f"http://{data['functionName']}.{data['namespace']}.svc.cluster.local"
-    said = json.dumps(data, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
-    trace = {name: answer.attributes[name] for name in TRACE if name in answer.attributes}
-    attributes = {**trace, **event, **explanations(refused["status"], function, said)}
-    letter = receive([("content-type", STRUCTURED)], json.dumps(attributes).encode())
+    error_data = json.dumps(data, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
+    trace = {name: response.attributes[name] for name in TRACE if name in response.attributes}
+    attributes = {**trace, **event, **failure_attributes(rejected["status"], function, error_data)}
+    letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(attributes).encode())
     return dataclasses.replace(letter, content_type=content_type, body=body, structured=False)

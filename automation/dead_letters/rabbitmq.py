@@ -1,4 +1,4 @@
-"""RabbitMQ: connections, and the queue of dead letters there."""
+"""RabbitMQ connections, and the dead-letter queue in RabbitMQ."""
 
 import asyncio
 import datetime
@@ -19,14 +19,14 @@ from aiormq.exceptions import ChannelLockedResource
 
 from automation.dead_letters.letters import (
     DeadLetterQueue,
-    LettersFull,
-    LettersUnavailable,
+    DeadLetterQueueFull,
+    DeadLetterStoreUnavailable,
     Message,
     QueueInUse,
     QueueSession,
+    ReplayRejected,
     ReplayTarget,
-    TakenMessage,
-    TargetRefuses,
+    SelectedMessage,
     Visit,
     last_death,
 )
@@ -36,13 +36,13 @@ from automation.dead_letters.letters import (
 _Result = TypeVar("_Result")
 
 CONNECT_SECONDS: Final = 5.0
-ANSWER_SECONDS: Final = 5.0
+CONFIRM_TIMEOUT_SECONDS: Final = 5.0
 """Timeout for the confirmation of a message, which comes once a quorum of nodes has it on disk."""
 
 HEARTBEAT_SECONDS: Final = 10
 """A dead connection is closed after three missed heartbeats. RabbitMQ's default interval is 60 seconds."""
 
-FAILURES: Final = (AMQPError, ChannelInvalidStateError, OSError, TimeoutError)
+AMQP_ERRORS: Final = (AMQPError, ChannelInvalidStateError, OSError, TimeoutError)
 """Errors that the client raises when RabbitMQ or the connection fails."""
 
 
@@ -57,22 +57,24 @@ class Server:
     ca_file: Path | None = None
     """CA certificates that RabbitMQ's certificate is checked against; None: the system's."""
     certificate_file: Path | None = None
-    """Certificate to show to RabbitMQ, with its key in `key_file`. None: the password has to do."""
+    """Client certificate, with its key in `key_file`. None means password authentication only."""
     key_file: Path | None = None
 
 
 async def connect(server: Server) -> AbstractConnection:
-    """Return a new connection. Credentials and certificates are read each time, as they may be renewed.
+    """Return a new connection. Raises one of AMQP_ERRORS.
 
-    Raises one of FAILURES.
+    Credentials and certificates are read each time, because they may be rotated.
     """
-    return await aio_pika.connect(_address(server), timeout=CONNECT_SECONDS, ssl_context=_trust(server))
+    return await aio_pika.connect(
+        _connection_url(server), timeout=CONNECT_SECONDS, ssl_context=_ssl_context(server)
+    )
 
 
 async def open_channel(
     connection: AbstractConnection, *, publisher_confirms: bool = False, on_return_raises: bool = False
 ) -> AbstractChannel:
-    """Return a new channel. Raises one of FAILURES."""
+    """Return a new channel. Raises one of AMQP_ERRORS."""
     try:
         return await connection.channel(
             publisher_confirms=publisher_confirms, on_return_raises=on_return_raises
@@ -82,7 +84,7 @@ async def open_channel(
         raise ConnectionError("RabbitMQ closed the connection") from error
 
 
-class Link:
+class ReconnectingConnection:
     """A connection that opens on first use and reopens after an error; for one event loop."""
 
     def __init__(self, server: Server) -> None:
@@ -94,31 +96,33 @@ class Link:
     async def publish(
         self, message: aio_pika.Message, exchange: str, routing_key: str, *, mandatory: bool
     ) -> None:
-        """Publish a message; return once a quorum of nodes has it.
+        """Publish a message, and return once a quorum of nodes has it.
 
-        Raises one of FAILURES; then call `drop`. RabbitMQ may have closed an existing connection unnoticed:
-        then the message is published on a new one.
+        Raises one of AMQP_ERRORS, after which the caller must call `disconnect`. If RabbitMQ has closed an
+        existing connection unnoticed, the message is published on a new one.
         """
-        await self._reconnecting(partial(self._publish, message, exchange, routing_key, mandatory=mandatory))
+        await self._with_reconnect(
+            partial(self._publish, message, exchange, routing_key, mandatory=mandatory)
+        )
 
     async def channel(self) -> AbstractChannel:
-        """Return a new channel. Raises one of FAILURES; then call `drop`."""
-        return await self._reconnecting(self._opened)
+        """Return a new channel. Raises one of AMQP_ERRORS, after which `disconnect` must be called."""
+        return await self._with_reconnect(self._open_channel)
 
-    async def _opened(self) -> AbstractChannel:
-        return await open_channel(await self.connected())
+    async def _open_channel(self) -> AbstractChannel:
+        return await open_channel(await self.ensure_connected())
 
-    async def _reconnecting(self, request: Callable[[], Awaitable[_Result]]) -> _Result:
+    async def _with_reconnect(self, request: Callable[[], Awaitable[_Result]]) -> _Result:
         """Send a request, and once more on a new connection if an existing one turns out to be closed."""
         is_reused = self._connection is not None
         try:
             return await request()
         except (DeliveryError, TimeoutError):
             raise
-        except FAILURES:
+        except AMQP_ERRORS:
             if not is_reused:
                 raise
-            await self.drop()
+            await self.disconnect()
             return await request()
 
     async def _publish(
@@ -126,10 +130,10 @@ class Link:
     ) -> None:
         channel = await self._channel()
         target = await channel.get_exchange(exchange, ensure=False)
-        await target.publish(message, routing_key, mandatory=mandatory, timeout=ANSWER_SECONDS)
+        await target.publish(message, routing_key, mandatory=mandatory, timeout=CONFIRM_TIMEOUT_SECONDS)
 
-    async def connected(self) -> AbstractConnection:
-        """Return the connection; open it if necessary. Raises one of FAILURES."""
+    async def ensure_connected(self) -> AbstractConnection:
+        """Return the connection, and open it if necessary. Raises one of AMQP_ERRORS."""
         async with self._connecting:
             # `is_closed` is True only for connections that this side has closed.
             if self._connection is None or not self._connection.connected.is_set():
@@ -137,16 +141,16 @@ class Link:
                 self._connection = await connect(self._server)
             return self._connection
 
-    async def drop(self) -> None:
+    async def disconnect(self) -> None:
         """Close the connection; the next call opens a new one."""
         connection, self._connection, self._publishing = self._connection, None, None
         if connection is not None:
-            with suppress(*FAILURES):  # the connection is not used again
+            with suppress(*AMQP_ERRORS):  # the connection is not used again
                 async with asyncio.timeout(CONNECT_SECONDS):
                     await connection.close()
 
     async def _channel(self) -> AbstractChannel:
-        connection = await self.connected()
+        connection = await self.ensure_connected()
         async with self._connecting:
             if self._publishing is None or self._publishing.is_closed:
                 self._publishing = await open_channel(
@@ -155,7 +159,7 @@ class Link:
             return self._publishing
 
 
-def _address(server: Server) -> str:
+def _connection_url(server: Server) -> str:
     files = (server.username_file, server.password_file)
     user, password = (quote(path.read_text().strip(), safe="") for path in files)
     parts = urlsplit(server.url)
@@ -165,7 +169,7 @@ def _address(server: Server) -> str:
     return address.geturl()
 
 
-def _trust(server: Server) -> ssl.SSLContext | None:
+def _ssl_context(server: Server) -> ssl.SSLContext | None:
     if not server.url.startswith("amqps:"):
         return None
     context = ssl.create_default_context(cafile=server.ca_file)
@@ -174,32 +178,34 @@ def _trust(server: Server) -> ssl.SSLContext | None:
     return context
 
 
-# Keeps dead letters in RabbitMQ, reads its queues of them, and changes these.
+# Stores, reads and removes dead letters in RabbitMQ.
 #
-# Letters are stored with publisher confirms. The user of the connection may do nothing else. One connection
-# and one channel are opened on first use, and again after an error. Credentials are read from their files for
-# each connection, so that they can be rotated. To go through a queue takes a connection for each session.
+# Dead letters are stored with publisher confirms. The connection's user has no other permissions. One
+# connection and one channel are opened on first use, and again after an error. Credentials are read from
+# their files for each connection, so that they can be rotated. Each session that scans a queue has its own
+# connection.
 #
-# AMQP cannot browse a queue: a message is delivered, and requeued unless it is acknowledged. Letters of a
-# quorum queue that are requeued one by one keep their order. After the end of a connection, or one `nack` for
-# all, they return in any order. Each requeue raises the delivery count, so its limit is a million.
+# AMQP cannot browse a queue: a message is delivered, and requeued unless it is acknowledged. Messages of a
+# quorum queue keep their order if they are requeued one by one. After a connection closes, or after one
+# `nack` for all, they return in any order. Each requeue increments the delivery count, so its limit is a
+# million.
 #
-# Other consumers do not see delivered letters. An exclusive queue is the lock that admits one process at a
-# time: RabbitMQ deletes it with its owner's connection. Without the lock two processes would each see a part
-# of the letters, and lose none.
+# Other consumers do not see delivered messages. An exclusive queue is the lock that admits one process at a
+# time, and RabbitMQ deletes it with its owner's connection. Without the lock, two processes would each see
+# some of the dead letters, but none would be lost.
 #
-# One consumer with the highest prefetch reads 20,000 letters of 2 KB in 1.8 seconds; `basic.get` took 17
+# One consumer with the maximum prefetch reads 20,000 dead letters of 2 KB in 1.8 seconds. `basic.get` took 17
 # seconds for 10,000. A separate index would be faster still, but could disagree with the queue.
 
 LOCK_SUFFIX: Final = ".desk"
 """Suffix of the lock's name, after that of the exchange."""
 LOCK_SECONDS: Final = 8.0
 """Maximum wait for the lock."""
-LOOK_SECONDS: Final = 15.0
-"""Time limit for reading a queue: enough for tens of thousands of letters."""
-QUIET_SECONDS: Final = 2.0
-"""Wait for the next letter. After it, the remaining letters of the count are assumed to be gone."""
-_ALL: Final = 65_535
+SCAN_TIMEOUT_SECONDS: Final = 15.0
+"""Timeout for scanning a queue. It is enough for tens of thousands of dead letters."""
+IDLE_TIMEOUT_SECONDS: Final = 2.0
+"""Wait for the next message. After it, the remaining expected messages are assumed to be gone."""
+_MAX_PREFETCH: Final = 65_535
 """Prefetch count: AMQP's maximum, and more than the queue holds."""
 _RETRY_SECONDS: Final = 0.2
 
@@ -212,63 +218,71 @@ class RabbitmqSettings:
     exchange: str
     """Topic exchange for dead letters."""
     queue: str
-    """Queue of waiting letters."""
+    """Queue of waiting dead letters."""
     poison_queue: str
-    """Queue of letters that failed again after too many replays."""
+    """Queue of dead letters that failed again after too many replays."""
     target_exchange: str
     """Topic exchange for replayed events."""
     target_queue: str
     """Queue of replayed events; only its length and its consumers are read."""
 
 
-class RabbitmqLetters:
-    """See Letters. For one event loop."""
+class RabbitmqDeadLetterStore:
+    """See DeadLetterStore. For one event loop."""
 
     def __init__(self, settings: RabbitmqSettings) -> None:
         self._settings = settings
-        self._link = Link(settings.server)
+        self._link = ReconnectingConnection(settings.server)
 
     async def put(self, message: Message) -> None:
         """Publish, and return when a quorum of nodes has the message."""
-        async with self._translated():
+        async with self._translate_errors():
             exchange = self._settings.exchange
-            await self._link.publish(amqp(message), exchange, message.routing_key, mandatory=True)
+            await self._link.publish(to_pika_message(message), exchange, message.routing_key, mandatory=True)
 
     async def depth(self) -> int:
-        return await self._ready_in(self._settings.queue)
+        return await self._message_count(self._settings.queue)
 
-    async def _ready_in(self, name: str) -> int:
-        async with self._translated(), asyncio.timeout(ANSWER_SECONDS), await self._link.channel() as channel:
+    async def _message_count(self, name: str) -> int:
+        async with (
+            self._translate_errors(),
+            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
+            await self._link.channel() as channel,
+        ):
             queue = await channel.get_queue(name, ensure=True)
             return queue.declaration_result.message_count or 0
 
-    async def poison(self) -> int:
-        return await self._ready_in(self._settings.poison_queue)
+    async def poison_depth(self) -> int:
+        return await self._message_count(self._settings.poison_queue)
 
     async def check(self) -> None:
         """Check that RabbitMQ responds and has the exchange and the queue."""
         await self.depth()
-        async with self._translated(), asyncio.timeout(ANSWER_SECONDS), await self._link.channel() as channel:
+        async with (
+            self._translate_errors(),
+            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
+            await self._link.channel() as channel,
+        ):
             await channel.get_exchange(self._settings.exchange, ensure=True)
 
     async def close(self) -> None:
-        await self._link.drop()
+        await self._link.disconnect()
 
     @asynccontextmanager
-    async def _translated(self) -> AsyncIterator[None]:
-        """Raise the client's errors as ours. After a connection error the next call connects again."""
+    async def _translate_errors(self) -> AsyncIterator[None]:
+        """Convert the client's errors. After a connection error, the next call reconnects."""
         try:
             yield
         except PublishError as error:
-            raise LettersUnavailable("no dead-letter queue is bound in RabbitMQ") from error
+            raise DeadLetterStoreUnavailable("no dead-letter queue is bound in RabbitMQ") from error
         except DeliveryError as error:
-            raise LettersFull("the dead-letter queue in RabbitMQ is full") from error
-        except FAILURES as error:
-            await self._link.drop()
-            raise LettersUnavailable("RabbitMQ request failed") from error
+            raise DeadLetterQueueFull("the dead-letter queue in RabbitMQ is full") from error
+        except AMQP_ERRORS as error:
+            await self._link.disconnect()
+            raise DeadLetterStoreUnavailable("RabbitMQ request failed") from error
 
 
-def amqp(message: Message) -> aio_pika.Message:
+def to_pika_message(message: Message) -> aio_pika.Message:
     """Return a message in the client's type."""
     return aio_pika.Message(
         message.body,
@@ -287,19 +301,19 @@ class RabbitmqSessions:
         self._settings = settings
 
     @asynccontextmanager
-    async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
+    async def open_runs(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
         queue = self._settings.poison_queue if place is DeadLetterQueue.POISON else self._settings.queue
         try:
             connection = await connect(self._settings.server)
-        except FAILURES as error:
-            raise LettersUnavailable("RabbitMQ is unreachable") from error
+        except AMQP_ERRORS as error:
+            raise DeadLetterStoreUnavailable("RabbitMQ is unreachable") from error
         try:
             await self._lock(connection)
             session = RabbitmqSession(connection, self._settings, queue)
             yield session
-            await session.leave()
-        except FAILURES as error:
-            raise LettersUnavailable(
+            await session.requeue_remaining()
+        except AMQP_ERRORS as error:
+            raise DeadLetterStoreUnavailable(
                 "RabbitMQ request failed; unacknowledged dead letters were requeued"
             ) from error
         finally:
@@ -311,7 +325,7 @@ class RabbitmqSessions:
             channel = await open_channel(connection)
             try:
                 await channel.declare_queue(
-                    self._settings.exchange + LOCK_SUFFIX, exclusive=True, timeout=ANSWER_SECONDS
+                    self._settings.exchange + LOCK_SUFFIX, exclusive=True, timeout=CONFIRM_TIMEOUT_SECONDS
                 )
                 return
             except ChannelLockedResource:
@@ -331,51 +345,53 @@ class RabbitmqSession:
         self._queue = queue
         self._reading: AbstractChannel | None = None
         self._publishing: AbstractChannel | None = None
-        self._in_hand: set[int] = set()
+        self._unacknowledged: set[int] = set()
 
-    async def look(self, wish: Callable[[Message], Visit]) -> tuple[list[TakenMessage], bool]:
+    async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
         self._reading = await open_channel(self._connection)
-        await self._reading.set_qos(prefetch_count=_ALL)
+        await self._reading.set_qos(prefetch_count=_MAX_PREFETCH)
         queue = await self._reading.get_queue(self._queue, ensure=True)
-        look = _Look(wish, queue.declaration_result.message_count or 0)
-        tag = await queue.consume(look.see)
-        await look.wait()
+        queue_scan = _QueueScan(visitor, queue.declaration_result.message_count or 0)
+        tag = await queue.consume(queue_scan.on_message)
+        await queue_scan.wait()
         await queue.cancel(tag)
-        self._in_hand = look.seen
-        return look.held, look.complete
+        self._unacknowledged = queue_scan.delivery_tags
+        return queue_scan.selected, queue_scan.complete
 
     async def target(self) -> ReplayTarget:
         async with await open_channel(self._connection) as channel:
-            found = await channel.get_queue(self._settings.target_queue, ensure=True)
-            result = found.declaration_result
+            queue = await channel.get_queue(self._settings.target_queue, ensure=True)
+            result = queue.declaration_result
             return ReplayTarget(waiting=result.message_count or 0, takers=result.consumer_count or 0)
 
-    async def send(self, held: TakenMessage, message: Message) -> None:
-        """Publish an event, and acknowledge its letter once RabbitMQ has confirmed it."""
+    async def replay(self, selected: SelectedMessage, message: Message) -> None:
+        """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""
         if self._publishing is None:
             self._publishing = await open_channel(
                 self._connection, publisher_confirms=True, on_return_raises=True
             )
         exchange = await self._publishing.get_exchange(self._settings.target_exchange, ensure=False)
         try:
-            await exchange.publish(amqp(message), message.routing_key, mandatory=True, timeout=ANSWER_SECONDS)
+            await exchange.publish(
+                to_pika_message(message), message.routing_key, mandatory=True, timeout=CONFIRM_TIMEOUT_SECONDS
+            )
         except PublishError:
-            raise TargetRefuses(f"no queue is bound to event type {message.routing_key[:128]!a}") from None
+            raise ReplayRejected(f"no queue is bound to event type {message.routing_key[:128]!a}") from None
         except DeliveryError:
-            raise TargetRefuses("the target queue is full") from None
-        await self.drop(held)
+            raise ReplayRejected("the target queue is full") from None
+        await self.delete(selected)
 
-    async def drop(self, held: TakenMessage) -> None:
-        """Acknowledge a letter."""
-        await (await self._channel()).basic_ack(held.receipt)
-        self._in_hand.discard(held.receipt)
+    async def delete(self, selected: SelectedMessage) -> None:
+        """Acknowledge a dead letter."""
+        await (await self._channel()).basic_ack(selected.receipt)
+        self._unacknowledged.discard(selected.receipt)
 
-    async def leave(self) -> None:
-        """Requeue the letters that were not removed, in their original order."""
+    async def requeue_remaining(self) -> None:
+        """Requeue the dead letters that were not removed, in their original order."""
         if self._reading is None:
             return
         channel = await self._channel()
-        for tag in sorted(self._in_hand):
+        for tag in sorted(self._unacknowledged):
             await channel.basic_nack(tag, requeue=True)
         await self._reading.close()
 
@@ -384,45 +400,45 @@ class RabbitmqSession:
         return await self._reading.get_underlay_channel()
 
 
-class _Look:
+class _QueueScan:
     """One pass through a queue: the consumer's callback, and the condition that ends it."""
 
-    def __init__(self, wish: Callable[[Message], Visit], expected: int) -> None:
-        self.held: list[TakenMessage] = []
-        self.seen: set[int] = set()
-        """Delivery tags of all letters. Only the letters that were taken stay in memory."""
+    def __init__(self, visitor: Callable[[Message], Visit], expected: int) -> None:
+        self.selected: list[SelectedMessage] = []
+        self.delivery_tags: set[int] = set()
+        """Delivery tags of all messages. Only the selected messages stay in memory."""
         self.complete = True
-        self._wish = wish
-        self._missing = expected
+        self._visitor = visitor
+        self._remaining = expected
         self._done = asyncio.Event()
-        self._seen = asyncio.Event()
+        self._received = asyncio.Event()
         if expected == 0:
             self._done.set()
 
-    async def see(self, incoming: AbstractIncomingMessage) -> None:
+    async def on_message(self, incoming: AbstractIncomingMessage) -> None:
         """Process one delivery."""
-        number = incoming.delivery_tag or 0
-        self.seen.add(number)
-        self._missing -= 1
-        self._seen.set()
-        wish = Visit.PASS if self._done.is_set() else self._wish(message_of(incoming))
-        if wish is Visit.HOLD:
-            self.held.append(TakenMessage(message=message_of(incoming), receipt=number))
-        if wish is Visit.STOP:
+        tag = incoming.delivery_tag or 0
+        self.delivery_tags.add(tag)
+        self._remaining -= 1
+        self._received.set()
+        decision = Visit.PASS if self._done.is_set() else self._visitor(message_of(incoming))
+        if decision is Visit.HOLD:
+            self.selected.append(SelectedMessage(message=message_of(incoming), receipt=tag))
+        if decision is Visit.STOP:
             self.complete = False
-        if wish is Visit.STOP or self._missing <= 0:
+        if decision is Visit.STOP or self._remaining <= 0:
             self._done.set()
 
     async def wait(self) -> None:
-        """Return when all expected letters were read, the callback stops, or the time is up."""
+        """Return when all expected messages were read, the visitor stops, or the timeout expires."""
         try:
-            async with asyncio.timeout(LOOK_SECONDS):
+            async with asyncio.timeout(SCAN_TIMEOUT_SECONDS):
                 while not self._done.is_set():
-                    self._seen.clear()
-                    async with asyncio.timeout(QUIET_SECONDS):
-                        await self._seen.wait()
+                    self._received.clear()
+                    async with asyncio.timeout(IDLE_TIMEOUT_SECONDS):
+                        await self._received.wait()
         except TimeoutError:
-            self.complete = self._missing <= 0
+            self.complete = self._remaining <= 0
 
 
 def message_of(incoming: AbstractIncomingMessage) -> Message:
@@ -434,13 +450,13 @@ def message_of(incoming: AbstractIncomingMessage) -> Message:
         content_type=incoming.content_type,
         headers=headers,
         body=incoming.body,
-        timestamp=_kept_at(incoming),
+        timestamp=_stored_at(incoming),
     )
 
 
-def _kept_at(incoming: AbstractIncomingMessage) -> datetime.datetime | None:
-    """Return the time when a letter was stored, from our sink or from RabbitMQ's `x-death`."""
-    stamp: Any = incoming.timestamp or last_death(incoming.headers).get("time")
-    if not isinstance(stamp, datetime.datetime):
+def _stored_at(incoming: AbstractIncomingMessage) -> datetime.datetime | None:
+    """Return when a dead letter was stored, from the sink's timestamp or RabbitMQ's `x-death`."""
+    timestamp: Any = incoming.timestamp or last_death(incoming.headers).get("time")
+    if not isinstance(timestamp, datetime.datetime):
         return None
-    return stamp if stamp.tzinfo else stamp.replace(tzinfo=datetime.UTC)
+    return timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=datetime.UTC)

@@ -1,6 +1,6 @@
 """Lists, shows, replays and purges dead letters, on request and on a schedule.
 
-Each letter holds its own replay count and time of storage, so no other store is needed.
+Each dead letter carries its own replay count and storage time, so no other store is needed.
 """
 
 import asyncio
@@ -17,72 +17,72 @@ from automation.dead_letters.letters import (
     Message,
     QueueSession,
     QueueSessions,
-    TakenMessage,
-    TargetRefuses,
+    ReplayRejected,
+    SelectedMessage,
     Visit,
 )
 from automation.dead_letters.views import (
     CATEGORIES,
     MAX_NAMED,
     TRANSIENT,
+    DeadLetterInfo,
     NotReplayable,
     Query,
-    StoredLetter,
     describe,
     detail,
-    replay,
+    to_replay_message,
 )
 from state_storage.system import REAL, System
 
-MAX_HELD_BYTES: Final = 16 * 1024 * 1024
-"""Maximum size of the bodies in memory at one time; further letters wait for the next call."""
+MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
+"""Maximum size of the bodies in memory at one time. Further dead letters wait for the next call."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Rules:
+class ReplayPolicy:
     """Limits and intervals of replays."""
 
     most_replays: int = 3
     """An event that fails again after this many replays is poison."""
     first_wait_seconds: float = 300.0
-    """Wait before the first scheduled replay of a letter; doubled after each replay."""
+    """Delay before the first scheduled replay of a dead letter. It doubles after each replay."""
     longest_wait_seconds: float = 6 * 3600.0
     most_waiting: int = 100
     """Maximum number of events in the target's queue; above it, replays stop."""
     gap_seconds: float = 0.1
     """Pause between two replays, so that receivers keep up."""
     batch: int = 10
-    """Maximum number of letters that one scheduled run replays."""
+    """Maximum number of dead letters that one scheduled run replays."""
 
     def wait_seconds(self, replays: int) -> float:
-        """Return the wait before the next scheduled replay of a letter with this many replays."""
+        """Return the delay before the next scheduled replay, given the number of earlier replays."""
         return float(min(self.longest_wait_seconds, self.first_wait_seconds * 2 ** min(replays, 32)))
 
 
 class NotAllowed(Exception):
-    """Whoever asks for a replay may not send this event; the text names the right."""
+    """The requester may not send this event. The message names the missing permission."""
 
 
 Admit = Callable[[Message], None]
-"""Checks that whoever asks for a replay may send its event. Raises NotAllowed."""
+"""Checks that the requester of a replay may send its event. Raises NotAllowed."""
 
 
 def _admit_all(event: Message) -> None:
-    """Let the platform's own replays pass: the Broker had these events, and delivers them once more."""
+    """Allow the platform's own replays, because the Broker has already accepted these events."""
 
 
-class Counts(Protocol):
+class ReplayMetrics(Protocol):
     """Metrics of replays and purges."""
 
     def count_replay(self, category: str, outcome: str) -> None:
         """Count a replay; its outcome is `success` or `failure`."""
 
     def count_purge(self, count: int) -> None:
-        """Count purged letters."""
+        """Count purged dead letters."""
 
 
 @dataclass
-class Report:
+class ReplayReport:
     """Result of a replay."""
 
     replayed: list[dict[str, Any]]
@@ -90,9 +90,9 @@ class Report:
     stopped: str | None = None
     """Why the replay stopped early."""
     complete: bool = True
-    """Whether all letters were read; if not, more may match."""
+    """Whether all dead letters were read. If not, more may match."""
     denied: list[dict[str, Any]] = field(default_factory=list)
-    """Letters that failed because whoever asks may not send their events."""
+    """Dead letters whose events the requester may not send."""
 
     @property
     def is_empty(self) -> bool:
@@ -113,23 +113,23 @@ class Report:
 
 
 @dataclass
-class Group:
-    """Letters of one cause, as they are counted."""
+class CauseSummary:
+    """A summary of the dead letters with one cause."""
 
     count: int = 0
     times: list[datetime.datetime] = field(default_factory=list)
-    """Times when the oldest and the newest letter were stored."""
+    """When the oldest and the newest dead letter were stored."""
     subjects: list[str] = field(default_factory=list)
     types: list[str] = field(default_factory=list)
 
-    def add(self, kept: StoredLetter) -> None:
-        """Count a letter."""
+    def add(self, stored: DeadLetterInfo) -> None:
+        """Count a dead letter."""
         self.count += 1
-        if kept.kept_at:
-            self.times = [min([*self.times, kept.kept_at]), max([*self.times, kept.kept_at])]
+        if stored.kept_at:
+            self.times = [min([*self.times, stored.kept_at]), max([*self.times, stored.kept_at])]
         for names, name in ((self.subjects, "subject"), (self.types, "type")):
-            if len(names) < MAX_NAMED and kept.attributes.get(name, "") not in ("", *names):
-                names.append(kept.attributes[name])
+            if len(names) < MAX_NAMED and stored.attributes.get(name, "") not in ("", *names):
+                names.append(stored.attributes[name])
 
     def document(self) -> dict[str, Any]:
         """Return it as JSON."""
@@ -141,179 +141,189 @@ class Group:
 class DeadLetterManager:
     """Manages dead letters. Only one call at a time has access to them, across all processes."""
 
-    def __init__(self, sessions: QueueSessions, rules: Rules, counts: Counts, system: System = REAL) -> None:
+    def __init__(
+        self, sessions: QueueSessions, policy: ReplayPolicy, metrics: ReplayMetrics, system: System = REAL
+    ) -> None:
         self._system = system
         self._sessions = sessions
-        self._rules = rules
-        self._counts = counts
-        self._refused: set[str] = set()
-        """Letters whose scheduled replay failed. They are tried again after all others."""
+        self._policy = policy
+        self._metrics = metrics
+        self._failed_ids: set[str] = set()
+        """Dead letters whose scheduled replay failed. They are retried after all others."""
 
-    async def status(self, place: DeadLetterQueue = DeadLetterQueue.WAITING) -> dict[str, Any]:
-        """Return the number of letters by category and cause, and the state of the replay target, as JSON."""
-        found: dict[str, int] = dict.fromkeys(CATEGORIES, 0)
-        causes = defaultdict[str, Group](Group)
+    async def status(self, queue_kind: DeadLetterQueue = DeadLetterQueue.WAITING) -> dict[str, Any]:
+        """Return the dead-letter counts by category and cause, and the replay target's state, as JSON."""
+        by_category: dict[str, int] = dict.fromkeys(CATEGORIES, 0)
+        causes = defaultdict[str, CauseSummary](CauseSummary)
 
         def count(message: Message) -> Visit:
-            kept = self._describe(message)
-            found[kept.category] += 1
-            causes[kept.cause].add(kept)
+            stored = self._describe(message)
+            by_category[stored.category] += 1
+            causes[stored.cause].add(stored)
             return Visit.PASS
 
-        async with self._sessions.open(place) as session:
-            _, complete = await session.look(count)
+        async with self._sessions.open_runs(queue_kind) as session:
+            _, complete = await session.scan(count)
             target = await session.target()
         largest_first = sorted(causes, key=lambda cause: (-causes[cause].count, cause))
-        pressure = self._pressure(target.waiting, target.waiting, target.takers)
+        pressure = self._backpressure_reason(target.waiting, target.waiting, target.takers)
         return {
-            "waiting": sum(found.values()),
-            "categories": found,
+            "waiting": sum(by_category.values()),
+            "categories": by_category,
             "causes": [{"cause": cause, **causes[cause].document()} for cause in largest_first],
             "complete": complete,
             "target": {"waiting": target.waiting, "takers": target.takers, "pressure": pressure},
         }
 
-    async def list(self, place: DeadLetterQueue, query: Query, *, after: str = "") -> dict[str, Any]:
-        """Return a page of letters as JSON, oldest first; `after` is `next` of the previous page."""
+    async def list(self, queue_kind: DeadLetterQueue, query: Query, *, after: str = "") -> dict[str, Any]:
+        """Return a page of dead letters as JSON, oldest first. `after` is the previous page's `next`."""
         now = self._system.now()
-        found: builtins.list[StoredLetter] = []
+        matching: builtins.list[DeadLetterInfo] = []
 
-        def note(message: Message) -> Visit:
-            kept = self._describe(message)
-            if query.matches(kept, now):
-                found.append(kept)
+        def collect(message: Message) -> Visit:
+            stored = self._describe(message)
+            if query.matches(stored, now):
+                matching.append(stored)
             return Visit.PASS
 
-        async with self._sessions.open(place) as session:
-            _, complete = await session.look(note)
-        found.sort(key=_position)
-        rest = [kept for kept in found if _position(kept) > after]
-        page = rest[: query.count]
+        async with self._sessions.open_runs(queue_kind) as session:
+            _, complete = await session.scan(collect)
+        matching.sort(key=_sort_key)
+        remaining = [stored for stored in matching if _sort_key(stored) > after]
+        page = remaining[: query.count]
         return {
-            "letters": [kept.document(now) for kept in page],
+            "letters": [stored.document(now) for stored in page],
             "count": len(page),
-            "total": len(found),
-            "next": _position(page[-1]) if len(rest) > len(page) else None,
+            "total": len(matching),
+            "next": _sort_key(page[-1]) if len(remaining) > len(page) else None,
             "complete": complete,
         }
 
-    async def show(self, place: DeadLetterQueue, letter: str) -> dict[str, Any] | None:
-        """Return one letter with its body as JSON; None if it does not exist."""
-        async with self._sessions.open(place) as session:
-            held, _ = await session.look(self._picking(Query(wanted={"letter": letter}, count=1)))
-        if not held:
+    async def show(self, queue_kind: DeadLetterQueue, letter_id: str) -> dict[str, Any] | None:
+        """Return one dead letter with its body as JSON, or None if it does not exist."""
+        async with self._sessions.open_runs(queue_kind) as session:
+            selected, _ = await session.scan(
+                self._select_matching(Query(wanted={"letter": letter_id}, count=1))
+            )
+        if not selected:
             return None
-        return detail(held[0].message, self._describe(held[0].message), self._system.now())
+        return detail(selected[0].message, self._describe(selected[0].message), self._system.now())
 
     async def replay(
-        self, place: DeadLetterQueue, query: Query, *, admit: Admit = _admit_all, force: bool = False
-    ) -> Report:
-        """Replay the matching letters one by one; `force` ignores the load of the replay target."""
-        return await self._replay(place, self._picking(query), admit, force=force)
+        self, queue_kind: DeadLetterQueue, query: Query, *, admit: Admit = _admit_all, force: bool = False
+    ) -> ReplayReport:
+        """Replay the matching dead letters one by one. `force` ignores the replay target's load."""
+        return await self._replay(queue_kind, self._select_matching(query), admit, force=force)
 
-    async def purge(self, place: DeadLetterQueue, query: Query) -> dict[str, Any]:
-        """Delete the matching letters for good, and return their number."""
-        async with self._sessions.open(place) as session:
-            held, complete = await session.look(self._picking(query))
-            for one in held:
-                await session.drop(one)
-                self._counts.count_purge(1)
-        return {"purged": len(held), "complete": complete}
+    async def purge(self, queue_kind: DeadLetterQueue, query: Query) -> dict[str, Any]:
+        """Permanently delete the matching dead letters, and return their number."""
+        async with self._sessions.open_runs(queue_kind) as session:
+            selected, complete = await session.scan(self._select_matching(query))
+            for message in selected:
+                await session.delete(message)
+                self._metrics.count_purge(1)
+        return {"purged": len(selected), "complete": complete}
 
-    async def pass_schedule(self, admit: Admit = _admit_all) -> Report:
-        """Replay the letters that are due: transient ones whose wait is over.
+    async def replay_due(self, admit: Admit = _admit_all) -> ReplayReport:
+        """Replay the transient dead letters whose delay has passed.
 
-        One event may have ended its receiver during the others. So of letters whose receiver broke off, each
-        receiver gets one at a time.
+        One event may have crashed its receiver while it handled the others. A receiver that went down
+        therefore gets one dead letter at a time.
         """
         now = self._system.now()
-        broken_off: set[str] = set()
+        crashed_receivers: set[str] = set()
 
-        def is_due(kept: StoredLetter) -> bool:
-            rested = kept.age_seconds(now) >= self._rules.wait_seconds(kept.replays)
-            if kept.category != TRANSIENT or not rested or kept.id in self._refused:
+        def is_due(stored: DeadLetterInfo) -> bool:
+            has_waited = stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
+            if stored.category != TRANSIENT or not has_waited or stored.id in self._failed_ids:
                 return False
-            receiver = kept.attributes.get("knativeerrordest", "")
-            if kept.cause != SUBSCRIBER_DOWN or not receiver:
+            receiver = stored.attributes.get("knativeerrordest", "")
+            if stored.cause != SUBSCRIBER_DOWN or not receiver:
                 return True
-            is_first = receiver not in broken_off
-            broken_off.add(receiver)
+            is_first = receiver not in crashed_receivers
+            crashed_receivers.add(receiver)
             return is_first
 
         report = await self._replay(
-            DeadLetterQueue.WAITING, self._holding(is_due, self._rules.batch), admit, force=False
+            DeadLetterQueue.WAITING, self._select(is_due, self._policy.batch), admit, force=False
         )
-        self._refused.update(letter["id"] for letter in report.failed)
+        self._failed_ids.update(letter["id"] for letter in report.failed)
         if report.is_empty:
-            self._refused.clear()
+            self._failed_ids.clear()
         return report
 
     async def _replay(
-        self, place: DeadLetterQueue, wish: Callable[[Message], Visit], admit: Admit, *, force: bool
-    ) -> Report:
-        report = Report([], [])
-        async with self._sessions.open(place) as session:
-            held, report.complete = await session.look(wish)
-            before = await session.target()
-            for number, one in enumerate(held):
-                if number:
-                    await asyncio.sleep(self._rules.gap_seconds)
-                now = await session.target()
-                report.stopped = None if force else self._pressure(now.waiting, before.waiting, now.takers)
+        self, queue_kind: DeadLetterQueue, visitor: Callable[[Message], Visit], admit: Admit, *, force: bool
+    ) -> ReplayReport:
+        report = ReplayReport([], [])
+        async with self._sessions.open_runs(queue_kind) as session:
+            selected, report.complete = await session.scan(visitor)
+            initial = await session.target()
+            for index, message in enumerate(selected):
+                if index:
+                    await asyncio.sleep(self._policy.gap_seconds)
+                current = await session.target()
+                report.stopped = (
+                    None
+                    if force
+                    else self._backpressure_reason(current.waiting, initial.waiting, current.takers)
+                )
                 if report.stopped is not None:
                     break
-                await self._send(session, one, admit, report)
+                await self._replay_one(session, message, admit, report)
         return report
 
-    async def _send(self, session: QueueSession, held: TakenMessage, admit: Admit, report: Report) -> None:
-        kept = self._describe(held.message)
-        named = {"id": kept.id, "event_id": kept.attributes.get("id")}
+    async def _replay_one(
+        self, session: QueueSession, selected: SelectedMessage, admit: Admit, report: ReplayReport
+    ) -> None:
+        stored = self._describe(selected.message)
+        ids = {"id": stored.id, "event_id": stored.attributes.get("id")}
         try:
-            event = replay(held.message, kept)
+            event = to_replay_message(selected.message, stored)
             admit(event)
-            await session.send(held, event)
+            await session.replay(selected, event)
         except NotAllowed as error:
-            report.denied.append({**named, "error": str(error)})
-        except (NotReplayable, TargetRefuses) as error:
-            self._counts.count_replay(kept.category, "failure")
-            report.failed.append({**named, "error": str(error)})
+            report.denied.append({**ids, "error": str(error)})
+        except (NotReplayable, ReplayRejected) as error:
+            self._metrics.count_replay(stored.category, "failure")
+            report.failed.append({**ids, "error": str(error)})
         else:
-            self._counts.count_replay(kept.category, "success")
-            report.replayed.append(named)
+            self._metrics.count_replay(stored.category, "success")
+            report.replayed.append(ids)
 
-    def _pressure(self, waiting: int, before: int, takers: int) -> str | None:
+    def _backpressure_reason(self, waiting: int, initial_waiting: int, consumers: int) -> str | None:
         """Return why the target should get no events now; None if it is ready."""
-        if takers == 0:
+        if consumers == 0:
             return "the target queue has no consumers"
-        if waiting > self._rules.most_waiting:
-            return f"the target queue has {waiting} events; the limit is {self._rules.most_waiting}"
-        if waiting > before + self._rules.batch:
-            return f"the target queue grew from {before} to {waiting} events during the replay"
+        if waiting > self._policy.most_waiting:
+            return f"the target queue has {waiting} events; the limit is {self._policy.most_waiting}"
+        if waiting > initial_waiting + self._policy.batch:
+            return f"the target queue grew from {initial_waiting} to {waiting} events during the replay"
         return None
 
-    def _picking(self, query: Query) -> Callable[[Message], Visit]:
+    def _select_matching(self, query: Query) -> Callable[[Message], Visit]:
         now = self._system.now()
-        return self._holding(lambda kept: query.matches(kept, now), query.count)
+        return self._select(lambda stored: query.matches(stored, now), query.count)
 
-    def _holding(self, wanted: Callable[[StoredLetter], bool], count: int) -> Callable[[Message], Visit]:
-        """Return a callback that takes up to `count` wanted letters, within the memory limit."""
-        number = size = 0
+    def _select(self, predicate: Callable[[DeadLetterInfo], bool], count: int) -> Callable[[Message], Visit]:
+        """Return a visitor that selects up to `count` matching dead letters, within the memory limit."""
+        selected_count = size = 0
 
-        def wish(message: Message) -> Visit:
-            nonlocal number, size
-            if number >= count or (number and size + len(message.body) > MAX_HELD_BYTES):
+        def visit(message: Message) -> Visit:
+            nonlocal selected_count, size
+            if selected_count >= count or (selected_count and size + len(message.body) > MAX_SELECTED_BYTES):
                 return Visit.STOP
-            if not wanted(self._describe(message)):
+            if not predicate(self._describe(message)):
                 return Visit.PASS
-            number, size = number + 1, size + len(message.body)
+            selected_count, size = selected_count + 1, size + len(message.body)
             return Visit.HOLD
 
-        return wish
+        return visit
 
-    def _describe(self, message: Message) -> StoredLetter:
-        return describe(message, most_replays=self._rules.most_replays)
+    def _describe(self, message: Message) -> DeadLetterInfo:
+        return describe(message, most_replays=self._policy.most_replays)
 
 
-def _position(kept: StoredLetter) -> str:
-    """Return the sort key of a letter: reading a queue may change its order."""
-    return f"{kept.kept_at.astimezone(datetime.UTC).isoformat() if kept.kept_at else ''}_{kept.id}"
+def _sort_key(stored: DeadLetterInfo) -> str:
+    """Return a stable sort key, because scanning a queue may change its order."""
+    return f"{stored.kept_at.astimezone(datetime.UTC).isoformat() if stored.kept_at else ''}_{stored.id}"

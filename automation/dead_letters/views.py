@@ -1,4 +1,4 @@
-"""Dead letters as people see them: their metadata, in words, and which of them are meant."""
+"""Describes and filters dead letters for the REST API, the CLI and the console."""
 
 import base64
 import datetime
@@ -12,15 +12,15 @@ from typing import Any, Final
 from automation import untrusted_json
 from automation.dead_letters import letters
 from automation.dead_letters.letters import (
-    EXPLANATIONS,
-    REFUSAL,
+    FAILURE_ATTRIBUTES,
     REJECTED,
-    REPLAYS,
+    REJECTION_ATTRIBUTE,
+    REPLAY_COUNT_ATTRIBUTE,
     Message,
     cause_of,
-    inside,
     reason_of,
-    replays_of,
+    replay_count,
+    structured_attributes,
 )
 from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX, is_structured
@@ -54,21 +54,23 @@ WORDS: Final[Mapping[str, str]] = {
     letters.REFUSED: "The subscriber rejected the event",
     letters.UNKNOWN: "The cause is unknown",
 }
-"""Each cause in people's words."""
+"""A description of each cause for users."""
 CAUSES: Final = tuple(WORDS)
 
 MAX_NAMED: Final = 6
 """Maximum number of subjects, and of types, listed for a cause: a queue may hold thousands."""
 
-_ADDED: Final = EXPLANATIONS | {REFUSAL}
-"""Attributes that a replay removes. A replayed function response must not bring the event in it here
-again."""
-_FINAL: Final = frozenset((REJECTED, "validation_error"))
-_SHOWN_BYTES: Final = 64 * 1024
+_REMOVED_ON_REPLAY: Final = FAILURE_ATTRIBUTES | {REJECTION_ATTRIBUTE}
+"""Attributes that a replay removes.
+
+Otherwise a replayed function response would dead-letter the event in it again.
+"""
+_PERMANENT_REASONS: Final = frozenset((REJECTED, "validation_error"))
+_MAX_BODY_BYTES: Final = 64 * 1024
 
 
 @dataclass(frozen=True, kw_only=True)
-class StoredLetter:
+class DeadLetterInfo:
     """Metadata of a dead letter, without its body."""
 
     id: str
@@ -90,10 +92,10 @@ class StoredLetter:
 
     @property
     def third_party(self) -> str:
-        """The third party of its source `network.notifi.{third_party_id}`; empty for other sources."""
+        """The tenant in a `network.notifi.{third_party_id}` source. Empty for other sources."""
         source = self.attributes.get("source", "")
-        found = source.removeprefix("network.notifi.").removeprefix("parsers.")
-        return "" if found == source else found.partition(".")[0]
+        suffix = source.removeprefix("network.notifi.").removeprefix("parsers.")
+        return "" if suffix == source else suffix.partition(".")[0]
 
     @property
     def cause(self) -> str:
@@ -102,19 +104,22 @@ class StoredLetter:
 
     @property
     def call(self) -> dict[str, Any] | None:
-        """The call that it is the start event of, as the handler sees it; None: it is another event."""
-        from automation.runs.record import run_id  # `kn-lambda dead` starts without it
+        """The invocation that this start event represents, or None for other events."""
+        from automation.runs.record import run_id  # imported lazily, so that `kn-lambda dead` starts faster
 
-        said = self.attributes
-        _, is_named, third_party = said.get("source", "").partition(start_source(""))
-        if said.get("type") != START_EVENT or not (is_named and said.get("subject")):
+        attributes = self.attributes
+        _, is_named, tenant = attributes.get("source", "").partition(start_source(""))
+        if attributes.get("type") != START_EVENT or not (is_named and attributes.get("subject")):
             return None
-        function, sent = FunctionId(third_party, said["subject"]), inside(said.get("invocation", "").encode())
-        source, event_id = (sent.get(name) or said.get(name, "") for name in ("source", "id"))
+        function, original = (
+            FunctionId(tenant, attributes["subject"]),
+            structured_attributes(attributes.get("invocation", "").encode()),
+        )
+        source, event_id = (original.get(name) or attributes.get(name, "") for name in ("source", "id"))
         return {
             "function": str(function),
-            "type": sent.get("type") or START_EVENT,
-            "subject": sent.get("subject"),
+            "type": original.get("type") or START_EVENT,
+            "subject": original.get("subject"),
             "run_id": run_id(function, source, event_id),
         }
 
@@ -148,16 +153,20 @@ class NotReplayable(ValueError):
     """The dead letter holds no valid event and cannot be replayed; the text says why."""
 
 
-def describe(message: Message, *, most_replays: int) -> StoredLetter:
+def describe(message: Message, *, most_replays: int) -> DeadLetterInfo:
     """Return the metadata of a dead letter; it is poison after `most_replays` replays."""
     attributes = _attributes(message)
-    replays = replays_of(attributes)
+    replays = replay_count(attributes)
     reason = reason_of(message.headers)
-    return StoredLetter(
-        id=_identity(attributes, message),
+    return DeadLetterInfo(
+        id=_dead_letter_id(attributes, message),
         attributes=attributes,
         reason=reason,
-        category=POISON if replays >= most_replays else PERMANENT if reason in _FINAL else TRANSIENT,
+        category=POISON
+        if replays >= most_replays
+        else PERMANENT
+        if reason in _PERMANENT_REASONS
+        else TRANSIENT,
         replays=replays,
         kept_at=message.timestamp,
         routing_key=attributes.get("type", ""),
@@ -165,54 +174,54 @@ def describe(message: Message, *, most_replays: int) -> StoredLetter:
     )
 
 
-def detail(message: Message, kept: StoredLetter, now: datetime.datetime) -> dict[str, Any]:
+def detail(message: Message, info: DeadLetterInfo, now: datetime.datetime) -> dict[str, Any]:
     """Return the metadata of a dead letter and up to 64 KiB of its body, as JSON.
 
     The body is in `data` if it is UTF-8 text, otherwise in `data_base64`.
     """
-    body = message.body[:_SHOWN_BYTES]
+    body = message.body[:_MAX_BODY_BYTES]
     try:
-        shown: dict[str, Any] = {"data": body.decode()}
+        data_fields: dict[str, Any] = {"data": body.decode()}
     except UnicodeDecodeError:
-        shown = {"data_base64": base64.b64encode(body).decode()}
+        data_fields = {"data_base64": base64.b64encode(body).decode()}
     return {
-        **kept.document(now),
-        "attributes": dict(kept.attributes),
+        **info.document(now),
+        "attributes": dict(info.attributes),
         "content_type": message.content_type,
-        "error_data": _explained(kept.attributes.get("knativeerrordata", "")),
+        "error_data": _decode_error_data(info.attributes.get("knativeerrordata", "")),
         "truncated": len(message.body) > len(body),
-        **shown,
+        **data_fields,
     }
 
 
-def replay(message: Message, kept: StoredLetter) -> Message:
+def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
     """Return the original event with the same id and source, and one more replay. Raises NotReplayable.
 
     Attributes from delivery and dead-lettering are removed, so that its retries are counted from 0. An event
     without a time gets the time when it was stored: it must not undo later decisions.
     """
-    if missing := [name for name in ("id", "source", "type") if not kept.attributes.get(name)]:
+    if missing := [name for name in ("id", "source", "type") if not info.attributes.get(name)]:
         raise NotReplayable(
             "cannot replay this dead letter: it is not a valid CloudEvent (missing "
             f"{', '.join(missing)}); inspect it, then purge it"
         )
-    added = {REPLAYS: str(kept.replays + 1)}
-    if kept.kept_at and not kept.attributes.get("time"):
-        added["time"] = kept.kept_at.isoformat()
+    added = {REPLAY_COUNT_ATTRIBUTE: str(info.replays + 1)}
+    if info.kept_at and not info.attributes.get("time"):
+        added["time"] = info.kept_at.isoformat()
     headers = {
         name: value
         for name, value in message.headers.items()
-        if not name.startswith("x-") and name.removeprefix(PREFIX) not in _ADDED
+        if not name.startswith("x-") and name.removeprefix(PREFIX) not in _REMOVED_ON_REPLAY
     }
     body, content_type = message.body, message.content_type
     if is_structured(message.content_type):
-        body = _restored(message.body, added)
+        body = _replay_body(message.body, added)
     else:
-        # Functions of earlier versions refuse data without a type; Knative's source reads the header alone.
+        # Older functions reject data without a content type. Knative's source reads only the header.
         content_type = str(headers.get("content-type") or content_type or "application/json")
         headers |= {PREFIX + name: text for name, text in added.items()} | {"content-type": content_type}
     return Message(
-        routing_key=kept.routing_key,
+        routing_key=info.routing_key,
         message_id=message.message_id,
         content_type=content_type,
         headers=headers,
@@ -223,23 +232,23 @@ def replay(message: Message, kept: StoredLetter) -> Message:
 
 def _attributes(message: Message) -> dict[str, str]:
     if is_structured(message.content_type):
-        return inside(message.body)
+        return structured_attributes(message.body)
     return {name: str(value) for name, value in message.beside.items()}
 
 
-def _identity(attributes: Mapping[str, str], message: Message) -> str:
-    named = [attributes.get(name, "") for name in ("source", "id", "knativeerrordest")]
-    seed = "\n".join(named).encode() if any(named) else message.body
+def _dead_letter_id(attributes: Mapping[str, str], message: Message) -> str:
+    id_fields = [attributes.get(name, "") for name in ("source", "id", "knativeerrordest")]
+    seed = "\n".join(id_fields).encode() if any(id_fields) else message.body
     return hashlib.sha256(seed).hexdigest()[:32]
 
 
-def _restored(body: bytes, added: Mapping[str, str]) -> bytes:
-    document = {name: value for name, value in json.loads(body).items() if name not in _ADDED}
+def _replay_body(body: bytes, added: Mapping[str, str]) -> bytes:
+    document = {name: value for name, value in json.loads(body).items() if name not in _REMOVED_ON_REPLAY}
     text = json.dumps({**document, **added}, ensure_ascii=False, separators=(",", ":"))
     return text.encode("utf-8", "backslashreplace")  # an unpaired surrogate stays the JSON escape that it was
 
 
-def _explained(encoded: str) -> str | None:
+def _decode_error_data(encoded: str) -> str | None:
     """Return the last receiver's response, which Knative stores in an attribute as base64."""
     try:
         return base64.b64decode(encoded, validate=True).decode(errors="replace") or None
@@ -256,9 +265,9 @@ def _explained(encoded: str) -> str | None:
 # (id of the dead letter). A value that ends in `*` matches a prefix.
 
 MAX_COUNT: Final = 1000
-"""Letters that one request may list, replay or purge."""
+"""Maximum number of dead letters that one request may list, replay or purge."""
 
-_KEYS: Final[Mapping[str, Callable[[StoredLetter], str]]] = {
+_FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], str]]] = {
     "category": lambda kept: kept.category,
     "reason": lambda kept: kept.reason,
     "cause": lambda kept: kept.cause,
@@ -268,8 +277,8 @@ _KEYS: Final[Mapping[str, Callable[[StoredLetter], str]]] = {
     "id": lambda kept: kept.attributes.get("id", ""),
     "letter": lambda kept: kept.id,
 }
-_CLOSED: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
-"""Allowed values of some keys: a misspelled value is an error, instead of matching no letter."""
+_ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
+"""Allowed values of some keys, so that a typo is an error instead of an empty result."""
 _ALIASES: Final = {"class": "category", "third_party_id": "third_party", "thirdParty": "third_party"}
 _UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _AGE: Final = re.compile(r"(\d{1,7})([smhd])")
@@ -284,17 +293,17 @@ class Query:
     max_age_seconds: float | None = None
     min_age_seconds: float = 0.0
     count: int = 10
-    """Maximum number of letters."""
+    """Maximum number of dead letters."""
 
-    def matches(self, kept: StoredLetter, now: datetime.datetime) -> bool:
-        """Return whether a letter matches."""
-        age = kept.age_seconds(now)
+    def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
+        """Return whether a dead letter matches."""
+        age = info.age_seconds(now)
         if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):
             return False
-        return all(_fits(_KEYS[key](kept), value) for key, value in self.wanted.items())
+        return all(_matches_pattern(_FILTER_KEYS[key](info), value) for key, value in self.wanted.items())
 
 
-def read(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozenset()) -> Query:
+def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozenset()) -> Query:
     """Return the query in a request's fields; `also` names further allowed fields.
 
     `count` is the default number of letters. Raises InvalidEvent with every problem.
@@ -305,10 +314,10 @@ def read(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozen
         if name not in _FIELDS and name not in also
     ]
     query = Query(
-        wanted=_filter(fields.get("filter", ""), problems),
-        max_age_seconds=_age("maxAge", fields, problems),
-        min_age_seconds=_age("minAge", fields, problems) or 0.0,
-        count=_count(fields.get("count", count), problems),
+        wanted=_parse_filter(fields.get("filter", ""), problems),
+        max_age_seconds=_parse_age("maxAge", fields, problems),
+        min_age_seconds=_parse_age("minAge", fields, problems) or 0.0,
+        count=_parse_count(fields.get("count", count), problems),
     )
     if problems:
         raise InvalidEvent("invalid dead-letter request", details=tuple(problems))
@@ -318,33 +327,35 @@ def read(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozen
 _FIELDS: Final = ("filter", "maxAge", "minAge", "count")
 
 
-def _fits(value: str, wanted: str) -> bool:
-    return value.startswith(wanted[:-1]) if wanted.endswith("*") else value == wanted
+def _matches_pattern(value: str, pattern: str) -> bool:
+    return value.startswith(pattern[:-1]) if pattern.endswith("*") else value == pattern
 
 
-def _filter(text: Any, problems: list[str]) -> dict[str, str]:
+def _parse_filter(text: Any, problems: list[str]) -> dict[str, str]:
     if not isinstance(text, str):
         problems.append("filter: must be a string of comma-separated key=value pairs")
         return {}
-    found: dict[str, str] = {}
+    conditions: dict[str, str] = {}
     for part in filter(None, (part.strip() for part in text.split(","))):
         key, sign, value = part.partition("=")
         key = _ALIASES.get(key, key)
-        if not sign or key not in _KEYS:
+        if not sign or key not in _FILTER_KEYS:
             problems.append(
                 f"filter: {part[:80]!a} is not allowed; allowed: key=value with one of the keys "
-                f"{', '.join(_KEYS)}"
+                f"{', '.join(_FILTER_KEYS)}"
             )
-        elif key in _CLOSED and not any(_fits(known, value) for known in _CLOSED[key]):
+        elif key in _ALLOWED_VALUES and not any(
+            _matches_pattern(allowed, value) for allowed in _ALLOWED_VALUES[key]
+        ):
             problems.append(
-                f"filter: {key} {value[:80]!a} is not allowed; allowed: {', '.join(_CLOSED[key])}"
+                f"filter: {key} {value[:80]!a} is not allowed; allowed: {', '.join(_ALLOWED_VALUES[key])}"
             )
         else:
-            found[key] = value
-    return found
+            conditions[key] = value
+    return conditions
 
 
-def _age(name: str, fields: Mapping[str, Any], problems: list[str]) -> float | None:
+def _parse_age(name: str, fields: Mapping[str, Any], problems: list[str]) -> float | None:
     text = fields.get(name)
     if text is None or text == "":
         return None
@@ -358,7 +369,7 @@ def _age(name: str, fields: Mapping[str, Any], problems: list[str]) -> float | N
     return float(int(match[1]) * _UNITS[match[2]])
 
 
-def _count(value: Any, problems: list[str]) -> int:
+def _parse_count(value: Any, problems: list[str]) -> int:
     text = str(value)
     if isinstance(value, bool) or not re.fullmatch(r"[0-9]{1,6}", text) or not 1 <= int(text) <= MAX_COUNT:
         problems.append(f"count: {text[:80]!a} is not allowed; allowed: 1 to {MAX_COUNT}")
@@ -366,65 +377,65 @@ def _count(value: Any, problems: list[str]) -> int:
     return int(text)
 
 
-# Dead letters in people's words, for the command line and the console.
+# Formats dead letters for the CLI and the console.
 #
-# The input are letters as the REST API shows them; an earlier release's have no `call`.
+# The input is the JSON of the REST API. Dead letters from an earlier release have no `call`.
 
 Json = Mapping[str, Any]
 
 
 def function_of(letter: Json) -> str:
-    """Return the function that a letter's event is for or about; empty: none."""
+    """Return the function that a dead letter's event targets or concerns, or an empty string."""
     if call := letter.get("call"):
         return str(call["function"])
     event_type, subject = letter["type"] or "", letter["subject"] or ""
-    return subject if texts.kind(event_type) != event_type and subject.count("/") == 1 else ""
+    return subject if texts.short_event_type(event_type) != event_type and subject.count("/") == 1 else ""
 
 
 def kind_of(letter: Json) -> str:
-    """Return the kind of the event as its sender has sent it."""
-    return texts.call_kind((letter.get("call") or letter)["type"] or "an event without a type")
+    """Return the kind of the event that the sender originally sent."""
+    return texts.invocation_kind((letter.get("call") or letter)["type"] or "an event without a type")
 
 
 def title_of(letter: Json) -> str:
-    """Return what a letter is about: the subject that its sender gave, else the kind of its event."""
+    """Return a dead letter's title: the original subject, or else the kind of its event."""
     subject = (letter.get("call") or letter)["subject"]
     return str(subject) if subject and subject != function_of(letter) else kind_of(letter)
 
 
 def run_of(letter: Json) -> str:
-    """Return the id that the failed call of a letter has, if one is kept; empty: it is of no call."""
+    """Return the run ID of a dead letter's failed invocation. Empty if it is not an invocation."""
     return str((letter.get("call") or {}).get("run_id", ""))
 
 
 def error_of(letter: Json) -> str:
-    """Return the message in a receiver's answer; empty if it has none, or there was no answer."""
-    answer = _parsed(letter.get("error_data") or "")
-    error = answer.get("error") if isinstance(answer, dict) else None
-    said = error.get("message") if isinstance(error, dict) else error
-    return said if isinstance(said, str) else ""
+    """Return the error message in the receiver's response, or an empty string."""
+    response = _parse_json_or_text(letter.get("error_data") or "")
+    error = response.get("error") if isinstance(response, dict) else None
+    message = error.get("message") if isinstance(error, dict) else error
+    return message if isinstance(message, str) else ""
 
 
 def data_of(letter: Json) -> Any:
-    """Return a letter's data as a handler gets it: JSON, or text; None if it has none."""
+    """Return a dead letter's data as a handler receives it: JSON, text or None."""
     if letter.get("data") is None:
-        return _decoded(letter.get("data_base64") or "")
-    data = _parsed(letter["data"])
+        return _decode_base64(letter.get("data_base64") or "")
+    data = _parse_json_or_text(letter["data"])
     if isinstance(data, dict) and is_structured(letter.get("content_type")):
-        return _decoded(data["data_base64"]) if "data_base64" in data else data.get("data")
+        return _decode_base64(data["data_base64"]) if "data_base64" in data else data.get("data")
     return data
 
 
-def _decoded(encoded: Any) -> Any:
+def _decode_base64(encoded: Any) -> Any:
     """Return the JSON or text in base64, or a note if it is neither."""
     try:
         data = base64.b64decode(encoded)
-        return _parsed(data.decode())
+        return _parse_json_or_text(data.decode())
     except UnicodeDecodeError:
-        return f"{texts.counted(len(data), 'byte')} of binary data"
+        return f"{texts.pluralize(len(data), 'byte')} of binary data"
     except (ValueError, TypeError):
         return encoded
 
 
-def _parsed(text: str) -> Any:
+def _parse_json_or_text(text: str) -> Any:
     return untrusted_json.loads_or_text(text) if text else None

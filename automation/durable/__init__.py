@@ -1,6 +1,6 @@
-"""Durable functions: code whose finished steps are kept, so that it goes on after days, or after a crash.
+"""Durable functions, whose completed steps are recorded so that a run can resume after a wait or crash.
 
-Functions are written with AWS's durable execution SDKs, unchanged. `operations` and `run_state` add up what
-the SDK records, `journal` keeps it, `orchestrator` calls a function again and again until its run has ended,
-and `runs` tells people of it.
+Functions use AWS's durable execution SDKs, unchanged. `operations` and `run_state` fold the SDK's checkpoints
+into a run's state. `journal` stores them. `orchestrator` invokes a function repeatedly until its run ends.
+`runs` serves queries about runs.
 """

@@ -1,17 +1,17 @@
-"""What the storage has of durable runs: journals, which are due or open, and who looks after them.
+"""Storage for durable runs: journals, timers, open runs and replica heartbeats.
 
-A run of a durable function is a journal: objects with rising numbers, each created once, as the storage
-refuses a second one. `automation/durable/run_state.py` adds them up, without I/O. Whoever adds the entry
-"called" calls the function; if that replica falls silent, another one adds the next. So any replica goes on
-with any run, and a run that waits is only a key that names the moment.
+A durable run is a journal: a sequence of numbered objects. Each is created once, because the storage rejects
+a second write. `automation/durable/run_state.py` folds them into a state, without I/O. The replica that
+appends the entry "called" invokes the function. If its heartbeats stop, another replica appends the next
+entry. Any replica can therefore resume any run, and a waiting run is only a key with its due time.
 
-Before its handler starts, the function asks any replica whether the call is still the current one. The answer
-comes from the journal, never from a cache. If the call is late, the entry "confirmed" renews its lease.
+Before its handler starts, the function asks any replica whether the invocation is still current. That is read
+from the journal, never from a cache. If the invocation is late, the entry "confirmed" renews its lease.
 
-A call of more than 5 seconds gets the entry "detached", since its function tells any replica that it goes on,
-and later how it has ended (`runtimes/*/wrapper/durable_calls`). Nobody makes it again beside itself, whatever
-becomes of its replica. A replica that ends adds the entry for functions that were built before; their runs go
-on when the call's time limit is over.
+An invocation that lasts over 5 seconds gets the entry "detached". Its function then sends heartbeats and its
+result to any replica (`runtimes/*/wrapper/durable_calls`), so it is never run twice concurrently, whatever
+happens to its replica. For functions with an older wrapper, a replica appends that entry when it shuts down.
+Their runs resume when the invocation's timeout expires.
 """
 
 import json
@@ -21,24 +21,24 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from automation.durable.operations import Refused
+from automation.durable.operations import RequestRejected
 from automation.durable.run_state import Entry, Execution
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
-from automation.ports import Objects
+from automation.ports import ObjectStore
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS
 from state_storage.system import REAL, System, Thread
 
-# Journals of durable runs, in the bucket of functions' stacks.
+# Journals of durable runs, in the bucket of the function stacks.
 #
-#     durable/journals/{run}/{number}             an entry; who creates it first has it
-#     durable/journals/{run}/snapshot             the run up to some entry, which spares readers the others
-#     durable/due/{hour}/{time}.{run}.{replica}   empty: when a replica looks after the run, see `Due`
-#     durable/replicas/{replica}                  when a replica last said that it lives
+#     durable/journals/{run}/{number}             an entry; the first writer wins
+#     durable/journals/{run}/snapshot             the state up to some entry, so readers can skip those
+#     durable/due/{hour}/{time}.{run}.{replica}   empty: when a replica processes the run, see `Timer`
+#     durable/replicas/{replica}                  the time of a replica's last heartbeat
 #
-# Whoever adds an entry knows all earlier ones: the storage refuses a second entry with the same number. So
-# any replica may go on with any run, and none has to.
+# A writer has always read all earlier entries, because the storage rejects a second entry with the same
+# number. Any replica may therefore resume any run, and no run depends on a particular replica.
 
 JOURNALS: Final = DURABLE_RUNS + "journals/"
 DUE: Final = DURABLE_RUNS + "due/"
@@ -46,16 +46,16 @@ REPLICAS: Final = DURABLE_RUNS + "replicas/"
 _SNAPSHOT: Final = "snapshot"
 _DIGITS: Final = 8
 _THREADS: Final = 16
-_TRIES: Final = 5
-"""S3 may refuse an entry because of another one that does not come to be after all (409)."""
-_FEW: Final = 100
-"""Entries that are read one by one before it is looked whether a snapshot spares the others."""
+_MAX_WRITE_ATTEMPTS: Final = 5
+"""S3 may reject an entry because of a concurrent write that then fails (409)."""
+_ENTRIES_BEFORE_SNAPSHOT: Final = 100
+"""Number of entries that are read before checking for a newer snapshot."""
 _HOUR: Final = 3600
 _JSON: Final = "application/json"
 
 
-class Due(NamedTuple):
-    """When a replica looks after a run. Others do if it is gone by then, or if it names none."""
+class Timer(NamedTuple):
+    """When a replica must process a run. Other replicas do so if it has exited or none is named."""
 
     at_ms: int
     """Milliseconds since 1970."""
@@ -69,12 +69,12 @@ class Due(NamedTuple):
 
     @property
     def key(self) -> str:
-        """Its key."""
-        return f"{_hour(self.at)}{self.at_ms:013d}.{self.run}.{self.by}"
+        """The storage key."""
+        return f"{_hour_folder(self.at)}{self.at_ms:013d}.{self.run}.{self.by}"
 
     @classmethod
-    def of(cls, key: str) -> "Due":
-        """Read a key."""
+    def from_key(cls, key: str) -> "Timer":
+        """Parse a storage key."""
         at, run, by = key.rpartition("/")[2].split(".")
         return cls(int(at), run, by)
 
@@ -82,61 +82,61 @@ class Due(NamedTuple):
 class Journal:
     """Reads and writes journals. Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: Objects, system: System = REAL) -> None:
+    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
         self._objects = objects
         self._threads = system.executor(_THREADS, "journals")
 
     def append(self, run: str, number: int, entry: Entry) -> bool:
         """Add an entry; return False if there is another one with its number."""
         key, body = _key(run, number), entry.dumps()
-        for _ in range(_TRIES):
+        for _ in range(_MAX_WRITE_ATTEMPTS):
             if self._objects.create(key, body):
                 return True
-            if (there := self._objects.get(key)) is not None:
-                return there == body  # then the first answer was lost, and the request was sent again
+            if (existing := self._objects.get(key)) is not None:
+                return existing == body  # equal if the first response was lost and the request was retried
         raise DependencyUnavailable(f"storage rejected the write of {key}, but the object does not exist")
 
     def has(self, run: str) -> bool:
         """Return whether there is such a run."""
         return self._objects.get(_key(run, 0)) is not None
 
-    def read(self, run: str) -> Execution | None:
+    def load(self, run: str) -> Execution | None:
         """Return a run; None if there is none."""
         first = self._objects.get(_key(run, 0))
         if first is None:
             return None
-        begun = Entry.loads(first)
-        return self.refresh(self._restored(run, begun) or Execution(run, begun))
+        first_entry = Entry.loads(first)
+        return self.refresh(self._load_snapshot(run, first_entry) or Execution(run, first_entry))
 
     def refresh(self, execution: Execution) -> Execution:
-        """Add what others have added to a run, and return it.
+        """Apply the entries that other replicas have appended, and return the run.
 
-        It is another object if a snapshot spared reading many entries. If the storage fails meanwhile, the
-        run has those that were read by then, and the next call goes on behind them.
+        The result is a new object if it was restored from a snapshot. If the storage fails midway, the run
+        has the entries read so far, and the next call continues after them.
         """
-        known, entries = execution.entries, self._entries(execution.id, execution.entries)
-        _add(execution, islice(entries, _FEW))
-        if execution.entries == known + _FEW:
-            newer = self._restored(execution.id, execution.begun)
-            if newer and newer.entries > execution.entries:
-                return self.refresh(newer)
-            _add(execution, entries)
+        entries_before, entries = execution.entries, self._entries(execution.id, execution.entries)
+        _apply_entries(execution, islice(entries, _ENTRIES_BEFORE_SNAPSHOT))
+        if execution.entries == entries_before + _ENTRIES_BEFORE_SNAPSHOT:
+            from_snapshot = self._load_snapshot(execution.id, execution.begun)
+            if from_snapshot and from_snapshot.entries > execution.entries:
+                return self.refresh(from_snapshot)
+            _apply_entries(execution, entries)
         return execution
 
     def history(self, run: str) -> list[dict[str, Any]]:
         """Return the events of a run, as AWS's GetDurableExecutionHistory has them."""
         events: list[dict[str, Any]] = []
         if first := self._objects.get(_key(run, 0)):
-            _add(Execution(run, Entry.loads(first), events), self._entries(run, 1))
+            _apply_entries(Execution(run, Entry.loads(first), events), self._entries(run, 1))
         return events
 
-    def keep_snapshot(self, execution: Execution) -> None:
-        """Keep a run as it is after the entries that it has."""
+    def put_snapshot(self, execution: Execution) -> None:
+        """Store a snapshot of a run's current state."""
         body = json.dumps({"secret": execution.secret, **execution.snapshot()}).encode()
         self._objects.put(f"{JOURNALS}{execution.id}/{_SNAPSHOT}", body, _JSON)
 
     def delete(self, run: str) -> None:
-        """Delete a run that has a snapshot of its end: who reads it now finds it ended, or not at all."""
+        """Delete a run that has a final snapshot. Concurrent readers find it either ended or missing."""
         keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
         list(self._threads.map(self._objects.delete, keys[1:-1]))
         for key in (*keys[:1], *keys[1:][-1:]):
@@ -148,38 +148,38 @@ class Journal:
         if _key(run, 0) not in keys:
             list(self._threads.map(self._objects.delete, keys))
 
-    def due(self, before: float, since: float = 0.0) -> Iterator[Due]:
-        """Yield what is due before a moment, the oldest first.
+    def due_timers(self, before: float, since: float = 0.0) -> Iterator[Timer]:
+        """Yield the timers that are due before a time, oldest first.
 
-        Without `since` deleted keys are passed, too: a versioned bucket keeps them for some time.
+        Without `since`, the listing also scans deleted keys, which a versioned bucket retains for some time.
         """
-        for due in map(Due.of, self._objects.keys(DUE, _hour(since) if since else "")):
-            if due.at > before:
+        for timer in map(Timer.from_key, self._objects.keys(DUE, _hour_folder(since) if since else "")):
+            if timer.at > before:
                 return
-            yield due
+            yield timer
 
-    def has_due(self, due: Due) -> bool:
-        """Return whether nobody has looked after a run since."""
-        return self._objects.get(due.key) is not None
+    def has_timer(self, timer: Timer) -> bool:
+        """Return whether a timer is still pending."""
+        return self._objects.get(timer.key) is not None
 
-    def put_due(self, due: Due) -> None:
-        """Have somebody look after a run."""
-        self._objects.put(due.key, b"", _JSON)
+    def put_timer(self, timer: Timer) -> None:
+        """Schedule a run for processing."""
+        self._objects.put(timer.key, b"", _JSON)
 
-    def delete_due(self, due: Due) -> None:
-        """Note that somebody has looked after a run."""
-        self._objects.delete(due.key)
+    def delete_timer(self, timer: Timer) -> None:
+        """Delete a timer that was processed."""
+        self._objects.delete(timer.key)
 
-    def put_sign(self, replica: str, at: float) -> None:
-        """Note that a replica lives."""
+    def put_heartbeat(self, replica: str, at: float) -> None:
+        """Write a replica's heartbeat."""
         self._objects.put(REPLICAS + replica, str(at).encode(), _JSON)
 
-    def sign(self, replica: str) -> float:
-        """Return when a replica last said that it lives; 0 if it does not."""
+    def last_heartbeat(self, replica: str) -> float:
+        """Return the time of a replica's last heartbeat, or 0 if it has none."""
         return float(self._objects.get(REPLICAS + replica) or 0.0)
 
-    def delete_sign(self, replica: str) -> None:
-        """Note that a replica has ended."""
+    def delete_heartbeat(self, replica: str) -> None:
+        """Delete the heartbeat of a replica that has exited."""
         self._objects.delete(REPLICAS + replica)
 
     def close(self) -> None:
@@ -187,22 +187,22 @@ class Journal:
         self._threads.shutdown(wait=False, cancel_futures=True)
         self._objects.close()
 
-    def _restored(self, run: str, begun: Entry) -> Execution | None:
+    def _load_snapshot(self, run: str, first_entry: Entry) -> Execution | None:
         """Return a run from its snapshot; None if there is none, or one of a version with other fields."""
         body = self._objects.get(f"{JOURNALS}{run}/{_SNAPSHOT}")
         data = json.loads(body) if body else {}
-        if data.get("secret") != begun.data["secret"]:  # it is of a deleted run with the same name
+        if data.get("secret") != first_entry.data["secret"]:  # it belongs to a deleted run with the same name
             return None
         try:
-            return Execution.restore(run, begun, data)
+            return Execution.restore(run, first_entry, data)
         except (KeyError, TypeError):
             return None
 
     def _entries(self, run: str, number: int) -> Iterator[Entry]:
-        """Yield the entries of a run from a number on: the more there are, the more are read at once."""
+        """Yield a run's entries from a number on, in batches that grow exponentially."""
         count = 1
         while True:
-            keys = [_key(run, each) for each in range(number, number + count)]
+            keys = [_key(run, index) for index in range(number, number + count)]
             for body in (self._threads.map if count > 1 else map)(self._objects.get, keys):
                 if body is None:
                     return
@@ -210,10 +210,10 @@ class Journal:
             number, count = number + count, min(2 * count, 2 * _THREADS)
 
 
-def _add(execution: Execution, entries: Iterable[Entry]) -> None:
-    """Add entries that are in the journal; one that was refused is refused again."""
+def _apply_entries(execution: Execution, entries: Iterable[Entry]) -> None:
+    """Apply journal entries. An entry that was rejected originally is rejected again."""
     for entry in entries:
-        with suppress(Refused):
+        with suppress(RequestRejected):
             execution.apply(entry)
 
 
@@ -221,23 +221,23 @@ def _key(run: str, number: int) -> str:
     return f"{JOURNALS}{run}/{number:0{_DIGITS}d}"
 
 
-def _hour(at: float) -> str:
-    """Return the folder of what is due in the hour of a moment."""
+def _hour_folder(at: float) -> str:
+    """Return the folder of the timers in the hour that contains `at`."""
     return f"{DUE}{int(at // _HOUR):07d}/"
 
 
-# Which durable runs have not ended: for limits, plans and deletions.
+# Index of the durable runs that have not ended, for limits, plans and deletions.
 #
-# durable/open/{third party}/{parser}/{revision}/{run}        empty
-# durable/asking/{third party}/{parser}/{run}                 empty: it sleeps, and waits for an answer
+#     durable/open/{tenant}/{function}/{revision}/{run}   empty
+#     durable/asking/{tenant}/{function}/{run}            empty: it is suspended and waits for a callback
 
 OPEN: Final = DURABLE_RUNS + "open/"
 ASKING: Final = DURABLE_RUNS + "asking/"
-MOST: Final = MAX_RUNS
+MAX_OPEN_RUNS: Final = MAX_RUNS
 """Maximum number of open runs of one function."""
-FRESH_SECONDS: Final = 5.0
-"""How long a count is used again."""
-_MOST_ASKING: Final = 5000
+COUNT_CACHE_SECONDS: Final = 5.0
+"""How long a count is cached."""
+_MAX_AWAITING_CALLBACK: Final = 5000
 
 
 class OpenRun(NamedTuple):
@@ -248,89 +248,91 @@ class OpenRun(NamedTuple):
 
 
 class OpenRuns:
-    """Thread-safe. Methods raise DependencyUnavailable."""
+    """The index of open runs. Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: Objects, system: System = REAL) -> None:
+    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
         self._system = system
         self._objects = objects
         self._counts: dict[FunctionId, tuple[float, int]] = {}
 
-    def add(self, function: FunctionId, one: OpenRun) -> None:
-        """Note a run that begins."""
-        self._objects.put(_open_key(function, one), b"", "application/json")
+    def add(self, function: FunctionId, open_run: OpenRun) -> None:
+        """Add a run that has started."""
+        self._objects.put(_open_key(function, open_run), b"", "application/json")
         if function in self._counts:
             at, count = self._counts[function]
             self._counts[function] = at, count + 1
 
-    def remove(self, function: FunctionId, one: OpenRun) -> None:
-        """Note a run that has ended."""
-        self._objects.delete(_open_key(function, one))
+    def remove(self, function: FunctionId, open_run: OpenRun) -> None:
+        """Remove a run that has ended."""
+        self._objects.delete(_open_key(function, open_run))
 
-    def of(self, function: FunctionId) -> list[OpenRun]:
-        """Return the open runs of a function, at most MOST."""
-        keys = islice(self._objects.keys(_open_folder(function)), MOST)
+    def list_for(self, function: FunctionId) -> list[OpenRun]:
+        """Return the open runs of a function, at most MAX_OPEN_RUNS."""
+        keys = islice(self._objects.keys(_open_folder(function)), MAX_OPEN_RUNS)
         parts = (key.removeprefix(_open_folder(function)).split("/") for key in keys)
         return [OpenRun(int(revision), run) for revision, run in parts]
 
-    def note_asking(self, function: FunctionId, run: str, *, asks: bool) -> None:
-        """Note whether a run waits for somebody's answer."""
+    def set_awaiting_callback(self, function: FunctionId, run: str, *, asks: bool) -> None:
+        """Record whether a run waits for a callback."""
         if asks:
             self._objects.put(f"{ASKING}{function}/{run}", b"", _JSON)
         else:
             self._objects.delete(f"{ASKING}{function}/{run}")
 
-    def asking(self, function: FunctionId | None = None) -> dict[FunctionId, list[str]]:
-        """Return the runs that wait for an answer, of one function or of all."""
-        found: dict[FunctionId, list[str]] = {}
-        for key in islice(self._objects.keys(f"{ASKING}{function}/" if function else ASKING), _MOST_ASKING):
-            third_party, parser, run = key.removeprefix(ASKING).split("/")
-            found.setdefault(FunctionId(third_party, parser), []).append(run)
-        return found
+    def awaiting_callback(self, function: FunctionId | None = None) -> dict[FunctionId, list[str]]:
+        """Return the runs that wait for a callback, of one function or of all."""
+        runs: dict[FunctionId, list[str]] = {}
+        for key in islice(
+            self._objects.keys(f"{ASKING}{function}/" if function else ASKING), _MAX_AWAITING_CALLBACK
+        ):
+            tenant, name, run = key.removeprefix(ASKING).split("/")
+            runs.setdefault(FunctionId(tenant, name), []).append(run)
+        return runs
 
     def counts(self, function: FunctionId) -> Mapping[int, int]:
         """Return the number of open runs by revision."""
-        return Counter(one.revision for one in self.of(function))
+        return Counter(open_run.revision for open_run in self.list_for(function))
 
     def revisions(self, function: FunctionId) -> frozenset[int]:
-        """Return the revisions on which runs are open: a request for each."""
-        folder, found, after = _open_folder(function), set[int](), ""
+        """Return the revisions that have open runs. Costs one request per revision."""
+        folder, numbers, after = _open_folder(function), set[int](), ""
         while key := next(self._objects.keys(folder, after), None):
             number = key.removeprefix(folder).partition("/")[0]
-            found.add(int(number))
-            after = f"{folder}{number}/~"  # behind the ids of all its runs
-        return frozenset(found)
+            numbers.add(int(number))
+            after = f"{folder}{number}/~"  # sorts after all of its run IDs
+        return frozenset(numbers)
 
-    def require_room(self, function: FunctionId) -> None:
-        """Raise Saturated if a function has as many open runs as it may have."""
+    def require_capacity(self, function: FunctionId) -> None:
+        """Raise Saturated if a function has reached its limit of open runs."""
         at, count = self._counts.get(function, (0.0, 0))
-        if self._system.monotonic() - at > FRESH_SECONDS:
-            count = len(self.of(function))
+        if self._system.monotonic() - at > COUNT_CACHE_SECONDS:
+            count = len(self.list_for(function))
             self._counts[function] = self._system.monotonic(), count
-        if count >= MOST:
-            raise Saturated(f"{function} has {MOST} unfinished runs, which is the limit")
+        if count >= MAX_OPEN_RUNS:
+            raise Saturated(f"{function} has {MAX_OPEN_RUNS} unfinished runs, which is the limit")
 
 
 def _open_folder(function: FunctionId) -> str:
     return f"{OPEN}{function.third_party_id}/{function.parser_id}/"
 
 
-def _open_key(function: FunctionId, one: OpenRun) -> str:
-    return f"{_open_folder(function)}{one.revision}/{one.run}"
+def _open_key(function: FunctionId, open_run: OpenRun) -> str:
+    return f"{_open_folder(function)}{open_run.revision}/{open_run.run}"
 
 
-# Which replicas of the service live. Each says so while it looks after durable runs.
+# Tracks which control plane replicas are alive. Each writes heartbeats while it processes durable runs.
 #
-# What a replica has noted may be deleted by others once they take it for gone. So it says that it lives
-# before it notes anything, and goes on under another id if it was silent for too long: it relies on no older
-# note.
+# Other replicas may delete a replica's timers once they consider it dead. A replica therefore writes a
+# heartbeat before it writes a timer. If its heartbeats lapsed for too long, it continues under a new ID and
+# relies on no older timer.
 
-RENEW_SECONDS: Final = 5.0
-SILENT_SECONDS: Final = 15.0
-"""After so long without a sign a replica counts as gone."""
+HEARTBEAT_SECONDS: Final = 5.0
+HEARTBEAT_TIMEOUT_SECONDS: Final = 15.0
+"""A replica without a heartbeat for this long counts as dead."""
 
 
-class _Known(NamedTuple):
-    """What another replica said last; times are those of this replica."""
+class _PeerStatus(NamedTuple):
+    """Another replica's last heartbeat. The other times are by this replica's clock."""
 
     told: float
     since: float
@@ -338,10 +340,11 @@ class _Known(NamedTuple):
     lives: bool
 
 
-class Replicas:
-    """Thread-safe. `is_busy` says whether others have to know that this replica lives.
+class ReplicaLiveness:
+    """Writes and reads replica heartbeats. Thread-safe.
 
-    `callers` returns the ids under which calls are under way: they live for as long as the calls.
+    `is_busy` returns whether this replica needs to write heartbeats. `callers` returns the IDs that have
+    invocations in flight. These IDs stay alive as long as their invocations.
     """
 
     def __init__(
@@ -355,103 +358,103 @@ class Replicas:
         self._is_busy = is_busy
         self._callers = callers
         self._system = system
-        self._process = system.uuid().hex[:8]
-        """How all ids of this replica begin."""
-        self._own = ""
+        self._id_prefix = system.uuid().hex[:8]
+        """The prefix of all IDs of this replica."""
+        self._replica_id = ""
         self._count = 0
-        self._signed_at = -SILENT_SECONDS
+        self._heartbeat_at = -HEARTBEAT_TIMEOUT_SECONDS
         self._stable_since = 0.0
         """Since when this replica has written its heartbeats without a gap."""
         self._watching_until = 0.0
         """Until when this replica writes heartbeats only to test the storage."""
-        self._signing = system.lock()
-        self._known: dict[str, _Known] = {}
-        self._starting = system.lock()
-        self._ended = system.event()
+        self._heartbeat_lock = system.lock()
+        self._peers: dict[str, _PeerStatus] = {}
+        self._start_lock = system.lock()
+        self._closed = system.event()
         self._thread: Thread | None = None
 
-    def sign(self) -> str:
-        """Return the id of this replica, which others know to live. Raises DependencyUnavailable."""
+    def live_id(self) -> str:
+        """Return this replica's ID, which has a current heartbeat. Raises DependencyUnavailable."""
         self._start_heartbeats()
-        with self._signing:
-            if self._was_silent():
+        with self._heartbeat_lock:
+            if self._has_lapsed():
                 self._rotate_id()
-            return self._own
+            return self._replica_id
 
     def is_own(self, replica: str) -> bool:
         """Return whether this is the id of this replica, or was it."""
-        return replica.startswith(self._process)
+        return replica.startswith(self._id_prefix)
 
-    def lives(self, replica: str) -> bool:
-        """Return whether a replica looks after its runs. Raises DependencyUnavailable."""
+    def is_alive(self, replica: str) -> bool:
+        """Return whether a replica is still processing its runs. Raises DependencyUnavailable."""
         if not replica or self.is_own(replica):
-            return bool(replica) and replica == self._own
-        known, now = self._known.get(replica), self._system.monotonic()
-        if known and now - known.read_at < RENEW_SECONDS:
-            return known.lives
+            return bool(replica) and replica == self._replica_id
+        peer, now = self._peers.get(replica), self._system.monotonic()
+        if peer and now - peer.read_at < HEARTBEAT_SECONDS:
+            return peer.lives
         is_stable = self.is_storage_stable()
-        told = self._journal.sign(replica)
-        # Clocks of hosts may differ, so what counts is for how long nothing new was said.
-        since = known.since if known and known.told == told else self._system.monotonic()
-        lives = bool(told) and (now - since < SILENT_SECONDS or not is_stable)
-        self._known[replica] = _Known(told, since, now, lives)
-        if told and not lives:
-            self._journal.delete_sign(replica)
-        return lives
+        heartbeat = self._journal.last_heartbeat(replica)
+        # Host clocks may differ, so measure how long the heartbeat has been unchanged.
+        since = peer.since if peer and peer.told == heartbeat else self._system.monotonic()
+        alive = bool(heartbeat) and (now - since < HEARTBEAT_TIMEOUT_SECONDS or not is_stable)
+        self._peers[replica] = _PeerStatus(heartbeat, since, now, alive)
+        if heartbeat and not alive:
+            self._journal.delete_heartbeat(replica)
+        return alive
 
     def is_storage_stable(self) -> bool:
-        """Return whether this replica's own heartbeats were written promptly for the last SILENT_SECONDS.
+        """Return whether this replica's own heartbeats were prompt for the last timeout period.
 
-        Otherwise the silence of others proves nothing: the storage may have delayed their writes too.
+        Otherwise missing heartbeats of others prove nothing, because the storage may have delayed them too.
         """
         now = self._system.monotonic()
-        self._watching_until = now + 2 * SILENT_SECONDS
+        self._watching_until = now + 2 * HEARTBEAT_TIMEOUT_SECONDS
         self._start_heartbeats()
-        return not self._has_gap() and now - self._stable_since >= SILENT_SECONDS
+        return not self._has_gap() and now - self._stable_since >= HEARTBEAT_TIMEOUT_SECONDS
 
     def close(self) -> None:
-        """Let others look after what this replica did. Raises DependencyUnavailable."""
-        self._ended.set()
+        """Let other replicas take over this replica's runs. Raises DependencyUnavailable."""
+        self._closed.set()
         if self._thread:
-            self._thread.join(RENEW_SECONDS)  # or it may say once more that this replica lives
-        if self._own:
-            self._journal.delete_sign(self._own)
+            self._thread.join(HEARTBEAT_SECONDS)  # otherwise it may write another heartbeat
+        if self._replica_id:
+            self._journal.delete_heartbeat(self._replica_id)
 
     def _start_heartbeats(self) -> None:
-        with self._starting:
-            self._thread = self._thread or self._system.spawn(self._renew, "replicas")
+        with self._start_lock:
+            self._thread = self._thread or self._system.spawn(self._heartbeat_loop, "replicas")
 
-    def _renew(self) -> None:
-        while not self._ended.wait(RENEW_SECONDS):
+    def _heartbeat_loop(self) -> None:
+        while not self._closed.wait(HEARTBEAT_SECONDS):
             is_watching = self._system.monotonic() < self._watching_until
-            with suppress(DependencyUnavailable), self._signing:
-                is_silent = self._was_silent()
-                if is_silent and is_watching:
+            with suppress(DependencyUnavailable), self._heartbeat_lock:
+                has_lapsed = self._has_lapsed()
+                if has_lapsed and is_watching:
                     self._rotate_id()
-                elif not is_silent and (is_watching or self._is_busy()):
-                    self._put_sign()
-                for replica in sorted(self._callers() - (set() if is_silent else {self._own})):
-                    self._journal.put_sign(replica, self._system.time())
+                elif not has_lapsed and (is_watching or self._is_busy()):
+                    self._write_heartbeat()
+                for replica in sorted(self._callers() - (set() if has_lapsed else {self._replica_id})):
+                    self._journal.put_heartbeat(replica, self._system.time())
 
     def _rotate_id(self) -> None:
-        silent, self._count = self._own, self._count + 1
-        self._own = f"{self._process}-{self._count}"
-        self._put_sign()
-        if silent and silent not in self._callers():
-            with suppress(DependencyUnavailable):  # it only takes up room
-                self._journal.delete_sign(silent)
+        old_id, self._count = self._replica_id, self._count + 1
+        self._replica_id = f"{self._id_prefix}-{self._count}"
+        self._write_heartbeat()
+        if old_id and old_id not in self._callers():
+            with suppress(DependencyUnavailable):  # it only wastes space
+                self._journal.delete_heartbeat(old_id)
 
     def _has_gap(self) -> bool:
         """Return whether a heartbeat of this replica has failed or is late."""
-        return self._system.monotonic() - self._signed_at > SILENT_SECONDS / 2
+        return self._system.monotonic() - self._heartbeat_at > HEARTBEAT_TIMEOUT_SECONDS / 2
 
-    def _was_silent(self) -> bool:
-        """Return whether others may take this replica for gone before its next sign has arrived."""
-        return self._system.monotonic() - self._signed_at > SILENT_SECONDS - RENEW_SECONDS
+    def _has_lapsed(self) -> bool:
+        """Return whether others may consider this replica dead before its next heartbeat arrives."""
+        return self._system.monotonic() - self._heartbeat_at > HEARTBEAT_TIMEOUT_SECONDS - HEARTBEAT_SECONDS
 
-    def _put_sign(self) -> None:
-        began = self._system.monotonic()
-        self._journal.put_sign(self._own, self._system.time())
+    def _write_heartbeat(self) -> None:
+        started = self._system.monotonic()
+        self._journal.put_heartbeat(self._replica_id, self._system.time())
         if self._has_gap():
             self._stable_since = self._system.monotonic()
-        self._signed_at = began
+        self._heartbeat_at = started

@@ -1,4 +1,4 @@
-"""Durable runs for people and programs: started, answered, stopped, and shown step by step."""
+"""The API for durable runs: starts and stops them, completes callbacks, and lists their steps."""
 
 import asyncio
 import contextlib
@@ -25,11 +25,11 @@ from automation.durable.operations import (
     WAIT,
     Json,
     Operation,
-    Refused,
-    checked_error,
-    plain,
+    RequestRejected,
+    decode_payload,
+    validate_error,
 )
-from automation.durable.orchestrator import Executions
+from automation.durable.orchestrator import Orchestrator
 from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
@@ -37,74 +37,82 @@ from automation.functions import texts
 from automation.threads import BoundedExecutor
 from state_storage.system import REAL, System
 
-# The answers that a durable run waits for: its open callbacks, and what their code asks.
+# The callbacks that a durable run waits for, and their prompts.
 
 WAIT_FOR_CALLBACK: Final = "WaitForCallback"
 
 
-def callback_of(run: Execution, step: str) -> Operation:
-    """Return the callback that a run waits for, by its step; empty: the only one. Raises Refused."""
-    # A list is made at once: handlers add others meanwhile.
-    open_ones = [each for each in list(run.operations.values()) if each.type == CALLBACK and each.is_open]
-    waiting = [(each, around(run, each)) for each in open_ones if run.is_running]
-    chosen = [one for one, outer in waiting if step in ("", one.name, one.id, outer.name, outer.id)]
-    if len(chosen) == 1:
-        return chosen[0]
+def find_open_callback(run: Execution, step: str) -> Operation:
+    """Return the open callback of a step, or the only one if `step` is empty. Raises RequestRejected."""
+    # Copy the operations first, because handlers add more concurrently.
+    open_callbacks = [
+        operation
+        for operation in list(run.operations.values())
+        if operation.type == CALLBACK and operation.is_open
+    ]
+    waiting = [(operation, enclosing_wait(run, operation)) for operation in open_callbacks if run.is_running]
+    matching = [
+        callback
+        for callback, outer in waiting
+        if step in ("", callback.name, callback.id, outer.name, outer.id)
+    ]
+    if len(matching) == 1:
+        return matching[0]
     if not waiting:
-        raise Refused(f"the run is not waiting for a callback{_last_answer(run)}")
-    names = ", ".join(each.name or each.id for _, each in waiting)
-    raise Refused(f"the run is waiting for {len(waiting)} callbacks; specify one of {names}")
+        raise RequestRejected(f"the run is not waiting for a callback{_last_completion_note(run)}")
+    names = ", ".join(operation.name or operation.id for _, operation in waiting)
+    raise RequestRejected(f"the run is waiting for {len(waiting)} callbacks; specify one of {names}")
 
 
-def _last_answer(run: Execution) -> str:
-    """Return who was first, for whoever answers second."""
+def _last_completion_note(run: Execution) -> str:
+    """Describe who completed the last callback, for someone who comes second."""
     if not run.answered_by:
         return ""
     operation, by = list(run.answered_by.items())[-1]
-    one = run.operations[operation]
-    return f": {texts.answer(by, None if one.error else plain(one.payload), failed=bool(one.error))}"
+    callback = run.operations[operation]
+    return f": {texts.describe_callback_response(by, None if callback.error else decode_payload(callback.payload), failed=bool(callback.error))}"
 
 
-def question_of(asking: Operation | None) -> str | None:
-    """Return what the code that hands out a callback's id has returned, if that is a text."""
-    question = plain(asking.payload) if asking else None
+def callback_prompt(submitter: Operation | None) -> str | None:
+    """Return the result of the step that submitted a callback's ID, if it is a string."""
+    question = decode_payload(submitter.payload) if submitter else None
     return question if isinstance(question, str) else None
 
 
-def around(run: Execution, one: Operation) -> Operation:
-    """Return the wait for a callback that an operation is a part of, and which has its name; else itself."""
-    outer = run.operations.get(one.parent_id)
-    return outer if outer and outer.sub_type == WAIT_FOR_CALLBACK else one
+def enclosing_wait(run: Execution, operation: Operation) -> Operation:
+    """Return the named WaitForCallback that contains an operation, or else the operation itself."""
+    outer = run.operations.get(operation.parent_id)
+    return outer if outer and outer.sub_type == WAIT_FOR_CALLBACK else operation
 
 
-# What a durable run has done, and what it waits for, as people see it.
+# Presents a durable run's progress as steps.
 #
-# Operations are AWS's. A wait for a callback is three of them, and one step here.
+# Operations are AWS's concept. A WaitForCallback consists of three operations and is one step here.
 
-MOST: Final = 500
-"""Steps that are shown of one run."""
-MOST_WAITS: Final = 20
+MAX_STEPS: Final = 500
+"""Maximum number of steps shown for one run."""
+MAX_WAITS: Final = 20
 MAX_CHARACTERS: Final = 16 * 1024
-"""Longest result that is shown whole."""
+"""Maximum length of a result that is shown in full."""
 RUNNING: Final = "running"
 WAITING: Final = "waiting"
 CANCELLED: Final = "cancelled"
 HANDLER: Final = "handler"
-"""Type of the step that a run waits for whose handler failed, and is called again."""
-_QUESTIONS: Final = 5
-"""Runs of one function whose questions are told: each has a journal to read."""
-_MOST_READ: Final = 50
-"""Runs that are read to find so many that have not ended."""
+"""Type of the pseudo-step that a run waits for while its failed handler is retried."""
+_MAX_PROMPTS: Final = 5
+"""Maximum number of prompts shown per function. Each requires reading a journal."""
+_MAX_RUNS_READ: Final = 50
+"""Maximum number of runs read to find that many open ones."""
 _T = TypeVar("_T")
-_TYPES: Final = {
+_STEP_TYPES: Final = {
     WAIT_FOR_CALLBACK: "callback",
     "WaitForCondition": "condition",
     "Map": "map",
     "Parallel": "parallel",
     "ChainedInvoke": "invoke",
 }
-"""Types by AWS's subtype; those of others are AWS's own."""
-_ENDS: Final = {SUCCEEDED: "succeeded", FAILED: "failed", TIMED_OUT: "failed", STOPPED: CANCELLED}
+"""Step types by AWS subtype. Other steps use the AWS type."""
+_FINAL_STATES: Final = {SUCCEEDED: "succeeded", FAILED: "failed", TIMED_OUT: "failed", STOPPED: CANCELLED}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -116,45 +124,45 @@ class Step:
     """running, waiting, succeeded, failed or cancelled."""
     began_at: str
     id: str = ""
-    """Empty: it is none of the code's own."""
+    """Empty for a pseudo-step that is not in the user's code."""
     parent: str | None = None
     """The step that it is a part of."""
     name: str | None = None
     ended_at: str | None = None
     until: str | None = None
-    """When it goes on, or fails, by itself."""
+    """When it resumes or times out."""
     attempts: int = 0
     """Attempts that have ended."""
     question: str | None = None
-    """What the code that hands out a callback's id has returned, if that is a text."""
+    """The result of the step that submitted the callback's ID, if it is a string."""
     by: str | None = None
-    """Who has answered a callback, if that was a person with a name."""
+    """The name of the user who completed the callback, if known."""
     input: Any = None
-    """What a called function got."""
+    """The input of a chained invocation."""
     result: Any = None
     is_cut: bool = False
-    """Whether `result` is only the beginning of a long text."""
+    """Whether `result` is truncated."""
     error: Json | None = None
-    """`code` and `message`, also those of the last failed attempt of a step that succeeded at last."""
+    """`code` and `message`. For a step that eventually succeeded, those of its last failure."""
 
 
 def describe_steps(run: Execution) -> dict[str, Any]:
-    """Return a run's data and steps as JSON, how long it may take and is kept, and where it stands."""
+    """Return a run's input, steps, timeout, retention and status as JSON."""
     return {
         "data": untrusted_json.loads_or_text(run.operations[run.id].input or "null"),
         "steps": list(map(vars, steps_of(run))),
         "ends_at": _time(run.ends_at),
         "retention_days": run.origin["retention_days"],
-        **(standing(run) or _end(run)),
+        **(progress_of(run) or _final_status(run)),
     }
 
 
-def awaited_answer(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Return the step of a run, as `standing` tells, that waits for somebody's answer."""
-    return next((one for one in run.get("waits_for", ()) if one["type"] == "callback"), None)
+def awaited_callback(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    """Return the callback step that a run waits for, from the result of `progress_of`."""
+    return next((step for step in run.get("waits_for", ()) if step["type"] == "callback"), None)
 
 
-def standing(run: Execution) -> dict[str, Any]:
+def progress_of(run: Execution) -> dict[str, Any]:
     """Return a run's state, and what it waits for, as JSON; empty if it has ended."""
     if not run.is_running:
         return {}
@@ -162,92 +170,95 @@ def standing(run: Execution) -> dict[str, Any]:
     return {"state": WAITING if waits and run.call is None else RUNNING, "waits_for": waits}
 
 
-def _end(run: Execution) -> dict[str, Any]:
+def _final_status(run: Execution) -> dict[str, Any]:
     ended_at = run.ended_at or run.now
     return {
-        "state": _ENDS[run.status],
+        "state": _FINAL_STATES[run.status],
         "ended_at": _time(ended_at),
         "duration_ms": (ended_at - run.started_at) * 1000,
-        "result": plain(run.result),
+        "result": decode_payload(run.result),
         "error": {**_error(run.error or {}), "frames": [], "stack": ""},
     }
 
 
 def steps_of(run: Execution) -> list[Step]:
-    """Return the steps in the order in which they began, each followed by its parts.
+    """Return the steps in start order, each followed by its children.
 
-    Of more than MOST some are left out: first those that succeeded inside of others, as the items of a map,
-    then the oldest.
+    Above MAX_STEPS, successful nested steps such as map items are omitted first, then the oldest steps.
     """
-    found = list(_steps(run))
-    if len(found) > MOST:
-        found = [step for step in found if step.parent is None or step.state != "succeeded"][-MOST:]
-    kept, parts = {step.id for step in found}, defaultdict[str | None, list[Step]](list)
-    for step in found:
-        parts[step.parent if step.parent in kept else None].append(step)
-    ordered, left = list[Step](), parts[None][::-1]
-    while left:
-        ordered.append(left.pop())
-        left += parts[ordered[-1].id][::-1]
+    steps = list(_steps(run))
+    if len(steps) > MAX_STEPS:
+        steps = [step for step in steps if step.parent is None or step.state != "succeeded"][-MAX_STEPS:]
+    shown_ids, children = {step.id for step in steps}, defaultdict[str | None, list[Step]](list)
+    for step in steps:
+        children[step.parent if step.parent in shown_ids else None].append(step)
+    ordered, stack = list[Step](), children[None][::-1]
+    while stack:
+        ordered.append(stack.pop())
+        stack += children[ordered[-1].id][::-1]
     return ordered
 
 
 def waits_of(run: Execution) -> list[Step]:
-    """Return the steps that a run waits for, at most MOST_WAITS."""
+    """Return the steps that a run waits for, at most MAX_WAITS."""
     if run.is_running and run.call is None and run.failures:
         began, until = _time(run.now), _time(run.next_at)
         return [Step(type=HANDLER, state=WAITING, began_at=began, until=until, attempts=run.failures)]
-    return [step for step in _steps(run) if step.state == WAITING][:MOST_WAITS]
+    return [step for step in _steps(run) if step.state == WAITING][:MAX_WAITS]
 
 
-def operation_of(run: Execution, step: str) -> str:
-    """Return the id of the step with a name, or whose id begins so. Raises Refused if there is none."""
-    found = list(_steps(run))
-    named = [one.id for one in found if one.name == step] or [
-        one.id for one in found if one.id.startswith(step)
+def find_step_id(run: Execution, step: str) -> str:
+    """Return the ID of the step with this name or ID prefix. Raises RequestRejected if there is none."""
+    steps = list(_steps(run))
+    matches = [candidate.id for candidate in steps if candidate.name == step] or [
+        candidate.id for candidate in steps if candidate.id.startswith(step)
     ]
-    if named:
-        return named[0]
-    names = ", ".join(dict.fromkeys(one.name for one in found if one.name))
-    raise Refused(f"the run has no step {step!r}; named steps: {names or 'none'}")
+    if matches:
+        return matches[0]
+    names = ", ".join(dict.fromkeys(candidate.name for candidate in steps if candidate.name))
+    raise RequestRejected(f"the run has no step {step!r}; named steps: {names or 'none'}")
 
 
 def _operations(run: Execution) -> list[Operation]:
-    """Return a run's operations. A list is made at once: handlers add others meanwhile."""
+    """Return a copy of a run's operations, because handlers add more concurrently."""
     return list(run.operations.values())[1:]
 
 
 def _steps(run: Execution) -> Iterator[Step]:
-    operations, inside = _operations(run), defaultdict[str, list[Operation]](list)
-    for each in operations:
-        if (outer := around(run, each)) is not each:
-            inside[outer.id].append(each)
-    for each in operations:
-        if each.parent_id not in inside:
-            yield _step(run, each, inside.get(each.id, ()))
+    operations, children = _operations(run), defaultdict[str, list[Operation]](list)
+    for operation in operations:
+        if (outer := enclosing_wait(run, operation)) is not operation:
+            children[outer.id].append(operation)
+    for operation in operations:
+        if operation.parent_id not in children:
+            yield _step(run, operation, children.get(operation.id, ()))
 
 
-def _step(run: Execution, one: Operation, inside: Sequence[Operation]) -> Step:
-    """Return an operation as a step; `inside` are those of a wait for a callback."""
-    asking = next((each for each in inside if each.type == STEP), None)
-    # A wait for a callback is as far as the first of its operations that has not ended.
-    now = next((each for each in (asking, *inside) if each and each.is_open), one) if one.is_open else one
-    answered = next((each for each in inside if each.type == CALLBACK), one)
-    result, is_cut = _shown(answered.payload)
-    error = now.error or one.failure
+def _step(run: Execution, operation: Operation, children: Sequence[Operation]) -> Step:
+    """Return an operation as a step. `children` are the operations of a WaitForCallback."""
+    submitter = next((child for child in children if child.type == STEP), None)
+    # The state of a WaitForCallback is that of its first open operation.
+    current = (
+        next((child for child in (submitter, *children) if child and child.is_open), operation)
+        if operation.is_open
+        else operation
+    )
+    callback = next((child for child in children if child.type == CALLBACK), operation)
+    result, is_cut = _truncated_result(callback.payload)
+    error = current.error or operation.failure
     return Step(
-        type=_TYPES.get(one.sub_type, one.type.lower()),
-        state=_ENDS.get(one.status) or (_open_state(now) if run.is_running else CANCELLED),
-        began_at=_time(one.started_at),
-        id=one.id,
-        parent=one.parent_id or None,
-        name=one.name or ("/".join(one.target["function"]) if one.target else None),
-        ended_at=_time(one.ended_at) if one.ended_at else None,
-        until=_time(due_at) if run.is_running and (due_at := now.next_at) else None,
-        attempts=(asking or one).attempt,
-        question=question_of(asking),
-        by=run.answered_by.get(answered.id),
-        input=_shown(one.input)[0],
+        type=_STEP_TYPES.get(operation.sub_type, operation.type.lower()),
+        state=_FINAL_STATES.get(operation.status) or (_open_state(current) if run.is_running else CANCELLED),
+        began_at=_time(operation.started_at),
+        id=operation.id,
+        parent=operation.parent_id or None,
+        name=operation.name or ("/".join(operation.target["function"]) if operation.target else None),
+        ended_at=_time(operation.ended_at) if operation.ended_at else None,
+        until=_time(due_at) if run.is_running and (due_at := current.next_at) else None,
+        attempts=(submitter or operation).attempt,
+        question=callback_prompt(submitter),
+        by=run.answered_by.get(callback.id),
+        input=_truncated_result(operation.input)[0],
         result=result,
         is_cut=is_cut,
         error=_error(error) if error else None,
@@ -260,46 +271,46 @@ def _error(error: Json) -> Json:
     return {"code": code.rpartition(".")[2] if " " not in code else code, "message": message}
 
 
-def _open_state(one: Operation) -> str:
-    rests = one.type in (WAIT, CALLBACK, CHAINED_INVOKE) or one.status in (PENDING, READY)
-    return WAITING if rests else RUNNING
+def _open_state(operation: Operation) -> str:
+    is_waiting = operation.type in (WAIT, CALLBACK, CHAINED_INVOKE) or operation.status in (PENDING, READY)
+    return WAITING if is_waiting else RUNNING
 
 
-def _shown(text: str | None) -> tuple[Any, bool]:
-    """Return a result as JSON, or the beginning of a long one, and whether it is that."""
+def _truncated_result(text: str | None) -> tuple[Any, bool]:
+    """Return a result as JSON or as a truncated string, and whether it is truncated."""
     if text and len(text) > MAX_CHARACTERS:
         return text[:MAX_CHARACTERS], True
-    return plain(text), False
+    return decode_payload(text), False
 
 
 def _time(at: float) -> str:
     return datetime.datetime.fromtimestamp(at, datetime.UTC).isoformat()
 
 
-# Asynchronous access to durable runs, in threads of their own: handlers wait for their checkpoints.
+# Asynchronous access to durable runs. It has its own threads, because handlers block on checkpoints.
 
-CHECKPOINTS: Final = 16
+CHECKPOINT_THREADS: Final = 16
 MAX_CHECKPOINTS: Final = 512
-"""Checkpoints that are recorded at one time, and that wait for it; others are refused, and sent again."""
-STORAGE_SECONDS: Final = 40.0
-"""How long a checkpoint waits for storage that is away: AWS's SDK sends it again after 50 seconds."""
-STORAGE_PAUSE: Final = 1.0
-PATIENCE_SECONDS: Final = 2.0
-"""How long a list of runs waits for what each of them waits for."""
+"""Concurrent and queued checkpoints. Further ones are rejected, and the SDK retries them."""
+STORAGE_RETRY_SECONDS: Final = 40.0
+"""How long a checkpoint waits for unavailable storage. AWS's SDK resends it after 50 seconds."""
+STORAGE_PAUSE_SECONDS: Final = 1.0
+READ_TIMEOUT_SECONDS: Final = 2.0
+"""How long a list of runs waits for each run's progress."""
 READERS: Final = 8
 MAX_READ: Final = 512
-WAITERS: Final = 32
-"""Callers of one third party that wait for the end of a run."""
+MAX_WAITERS: Final = 32
+"""Maximum number of callers per tenant that wait for a run to end."""
 
 
-class Starter(Protocol):
-    """Begins runs of functions."""
+class RunStarter(Protocol):
+    """Starts runs of functions."""
 
     def start(self, name: str, payload: str, run_name: str, sender: Sender) -> Execution:
-        """Begin a run of the function that AWS's clients call so. Raises PlatformError and Refused."""
+        """Start a run of a function by its AWS name. Raises PlatformError and RequestRejected."""
 
-    def repeat(self, run: str, step: str, by: str) -> Execution:
-        """Begin a run with the data of an earlier one; with `step` behind all that was done before that."""
+    def retry_run(self, run: str, step: str, by: str) -> Execution:
+        """Start a run with an earlier run's input. With `step`, reuse all results before that step."""
 
     def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function."""
@@ -310,145 +321,156 @@ class Starter(Protocol):
 
     @property
     def outcomes(self) -> Mapping[str, int]:
-        """Runs of this process by what became of them."""
+        """Number of runs of this process by outcome."""
 
 
-class Numbers(NamedTuple):
-    """Numbers for metrics."""
+class DurableMetrics(NamedTuple):
+    """Metrics of durable runs."""
 
     outcomes: Mapping[str, int]
-    """Runs of this process by what became of them."""
+    """Number of runs of this process by outcome."""
     overdue: int
-    """Runs that were to go on a minute ago or earlier."""
+    """Number of runs that are more than a minute overdue."""
     is_storage_unsafe: bool = False
-    """Whether runs may lose steps, since the storage does not heed what their journals rely on."""
+    """Whether runs may lose steps, because the storage ignores conditional writes."""
 
 
 class DurableRuns:
-    """For one event loop. Methods raise PlatformError and Refused."""
+    """Serves requests about durable runs. For one event loop.
+
+    Methods raise PlatformError and RequestRejected.
+    """
 
     def __init__(
         self,
-        executions: Executions,
-        starter: Starter,
+        orchestrator: Orchestrator,
+        starter: RunStarter,
         seconds: float,
-        not_durable: Callable[[], str] = lambda: "",
+        unsupported_reason: Callable[[], str] = lambda: "",
         system: System = REAL,
     ) -> None:
-        """`not_durable` returns why the storage can hold no journals; empty: it can."""
+        """`unsupported_reason` returns why the storage cannot hold journals, or an empty string."""
         self._system = system
-        self._runs = executions
+        self._orchestrator = orchestrator
         self._starter = starter
         self._seconds = seconds
         """How long a caller may wait for the end of a run."""
-        self._not_durable = not_durable
+        self._unsupported_reason = unsupported_reason
         self._is_storage_unsafe = False
         self._is_closed = False
         self._handlers = BoundedExecutor(
-            CHECKPOINTS, MAX_CHECKPOINTS, "checkpoints are being recorded", system
+            CHECKPOINT_THREADS, MAX_CHECKPOINTS, "checkpoints are being recorded", system
         )
         self._readers = BoundedExecutor(READERS, MAX_READ, "durable runs are being read", system)
         self._waiters = BoundedExecutor(
-            2 * WAITERS, WAITERS, "requests are waiting for a run to finish", system
+            2 * MAX_WAITERS, MAX_WAITERS, "requests are waiting for a run to finish", system
         )
 
     async def checkpoint(self, run: str, token: str, updates: Sequence[Any]) -> Mapping[str, Any]:
-        """Record what a handler has done. Waits for storage that is away, or it would be done again."""
-        last = self._system.monotonic() + STORAGE_SECONDS
+        """Record a handler's progress. Waits for unavailable storage, so that no step runs twice."""
+        deadline = self._system.monotonic() + STORAGE_RETRY_SECONDS
         while True:
             try:
-                return await self._handlers.run(lambda: self._runs.checkpoint(run, token, updates))
+                return await self._handlers.run(lambda: self._orchestrator.checkpoint(run, token, updates))
             except DependencyUnavailable:
-                if self._is_closed or self._system.monotonic() > last:
+                if self._is_closed or self._system.monotonic() > deadline:
                     raise
-            await asyncio.sleep(STORAGE_PAUSE)
+            await asyncio.sleep(STORAGE_PAUSE_SECONDS)
 
     async def report(self, run: str, token: str, output: Any) -> None:
-        """Take from a function how a call has ended; None: it goes on."""
-        await self._handlers.run(lambda: self._runs.report(run, token, output))
+        """Accept an invocation's result from a function. None is a heartbeat."""
+        await self._handlers.run(lambda: self._orchestrator.report(run, token, output))
 
-    async def state(self, arn: str, token: str, marker: int, most: int) -> Mapping[str, Any]:
+    async def state(self, arn: str, token: str, marker: int, max_items: int) -> Mapping[str, Any]:
         """Return further operations for a handler."""
-        return await self._handlers.run(lambda: self._runs.state(arn, token, marker, most))
+        return await self._handlers.run(lambda: self._orchestrator.state(arn, token, marker, max_items))
 
-    async def answer(self, callback: str, outcome: str, body: bytes) -> None:
-        """Answer a callback: `succeed` with a result, `fail` with an error, or `heartbeat`."""
+    async def complete_callback(self, callback: str, outcome: str, body: bytes) -> None:
+        """Apply `succeed` with a result, `fail` with an error, or `heartbeat` to a callback."""
         payload = error = None
         if outcome == "succeed":
             payload = body.decode("utf-8", "replace")
         elif outcome == "fail":
             try:
-                error = checked_error(json.loads(body or b"{}"))
+                error = validate_error(json.loads(body or b"{}"))
             except (ValueError, RecursionError) as problem:
-                raise Refused(f"The error is not valid JSON: {problem}") from problem
-        await self._handlers.run(lambda: self._runs.answer(callback, outcome, payload, error))
+                raise RequestRejected(f"The error is not valid JSON: {problem}") from problem
+        await self._handlers.run(
+            lambda: self._orchestrator.complete_callback(callback, outcome, payload, error)
+        )
 
-    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Have runs looked after whose moment comes soon; return how many there are."""
-        self._is_storage_unsafe = bool(self._not_durable())
-        return self._runs.round(ended)
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Schedule the timers that are due soon, and return their number."""
+        self._is_storage_unsafe = bool(self._unsupported_reason())
+        return self._orchestrator.run_once(should_stop)
 
-    def numbers(self) -> Numbers:
-        """Return the numbers for metrics."""
-        return Numbers(self._starter.outcomes, self._runs.overdue, self._is_storage_unsafe)
+    def metrics(self) -> DurableMetrics:
+        """Return the current metrics."""
+        return DurableMetrics(self._starter.outcomes, self._orchestrator.overdue, self._is_storage_unsafe)
 
     async def describe_steps(self, run: str) -> dict[str, Any]:
-        """Return a run's data and steps, what it waits for, and how long it may take, for people."""
-        return await self._readers.run(lambda: self._runs.read(run, describe_steps))
+        """Return a run's input, steps, progress and timeout for display."""
+        return await self._readers.run(lambda: self._orchestrator.load(run, describe_steps))
 
-    async def standings(self, runs: Sequence[str]) -> Mapping[str, Mapping[str, Any]]:
-        """Return where runs stand, by their ids; nothing for those that cannot be read in time."""
-        found = await asyncio.gather(
-            *(self._in_time(partial(self._runs.read, run, standing)) for run in runs)
+    async def progress_by_run(self, runs: Sequence[str]) -> Mapping[str, Mapping[str, Any]]:
+        """Return the progress of runs by ID. It is empty for runs that cannot be read in time."""
+        results = await asyncio.gather(
+            *(self._read_with_timeout(partial(self._orchestrator.load, run, progress_of)) for run in runs)
         )
-        return {run: known or {} for run, known in zip(runs, found, strict=True)}
+        return {run: progress or {} for run, progress in zip(runs, results, strict=True)}
 
-    async def _in_time(self, read: Callable[[], _T]) -> _T | None:
-        with contextlib.suppress(PlatformError, Refused, TimeoutError):
-            async with asyncio.timeout(PATIENCE_SECONDS):
+    async def _read_with_timeout(self, read: Callable[[], _T]) -> _T | None:
+        with contextlib.suppress(PlatformError, RequestRejected, TimeoutError):
+            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
                 return await self._readers.run(read)
         return None
 
-    async def repeat(self, run: str, step: str, by: str) -> str:
-        """Begin a run with the data of one that has ended, at a step or from the beginning; return its id."""
-        return (await self._handlers.run(lambda: self._starter.repeat(run, step, by))).id
+    async def retry_run(self, run: str, step: str, by: str) -> str:
+        """Retry a finished run from a step or from the start, and return the new run's ID."""
+        return (await self._handlers.run(lambda: self._starter.retry_run(run, step, by))).id
 
-    async def answer_step(
+    async def complete_step(
         self, run: str, step: str, payload: str | None, error: Mapping[str, Any] | None, by: str = ""
     ) -> None:
-        """Answer a callback that a run waits for; its step may be left out if it is the only one."""
+        """Complete a run's open callback. `step` may be empty if there is only one."""
 
-        def answer() -> None:
-            callback = self._runs.read(run, lambda found: callback_of(found, step))
-            self._runs.answer(callback.callback_id, "fail" if error else "succeed", payload, error, by)
+        def complete() -> None:
+            callback = self._orchestrator.load(run, lambda execution: find_open_callback(execution, step))
+            self._orchestrator.complete_callback(
+                callback.callback_id, "fail" if error else "succeed", payload, error, by
+            )
 
-        await self._handlers.run(answer)
+        await self._handlers.run(complete)
 
-    async def open(self, function: FunctionId) -> list[OpenRun]:
+    async def open_runs(self, function: FunctionId) -> list[OpenRun]:
         """Return the runs of a function that have not ended."""
-        return await self._handlers.run(lambda: self._starter.open_runs.of(function))
+        return await self._handlers.run(lambda: self._starter.open_runs.list_for(function))
 
-    async def asking(self, function: FunctionId | None = None) -> Mapping[FunctionId, Sequence[str]]:
-        """Return the runs that wait for somebody's answer, of one function or of all."""
-        return await self._readers.run(lambda: self._starter.open_runs.asking(function))
+    async def awaiting_callback(
+        self, function: FunctionId | None = None
+    ) -> Mapping[FunctionId, Sequence[str]]:
+        """Return the runs that wait for a callback, of one function or of all."""
+        return await self._readers.run(lambda: self._starter.open_runs.awaiting_callback(function))
 
-    async def questions(
+    async def pending_callbacks(
         self, function: FunctionId, runs: Sequence[str]
     ) -> list[tuple[str, Mapping[str, Any]]]:
-        """Return some of these runs, each with the step that waits for an answer; the oldest is first."""
-        unread, found = iter(runs[:_MOST_READ]), []
+        """Return some of these runs with the callback step that each waits for, oldest first."""
+        unread, results = iter(runs[:_MAX_RUNS_READ]), []
 
-        def read_an_open_one() -> None:
+        def read_next_open_run() -> None:
             for run in unread:
-                with contextlib.suppress(Refused):  # its journal has expired
-                    if known := self._runs.read(run, standing):
-                        found.append((run, awaited_answer(known)))
+                with contextlib.suppress(RequestRejected):  # its journal has expired
+                    if progress := self._orchestrator.load(run, progress_of):
+                        results.append((run, awaited_callback(progress)))
                         return
-                # A replica of 0.1.0 ends runs, and knows nothing of these notes.
-                self._starter.open_runs.note_asking(function, run, asks=False)
+                # A 0.1.0 replica ends runs without removing these markers.
+                self._starter.open_runs.set_awaiting_callback(function, run, asks=False)
 
-        await asyncio.gather(*(self._in_time(read_an_open_one) for _ in runs[:_QUESTIONS]))
-        return sorted(((run, step) for run, step in found if step), key=lambda one: str(one[1]["began_at"]))
+        await asyncio.gather(*(self._read_with_timeout(read_next_open_run) for _ in runs[:_MAX_PROMPTS]))
+        return sorted(
+            ((run, step) for run, step in results if step), key=lambda item: str(item[1]["began_at"])
+        )
 
     async def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function that was deleted."""
@@ -456,43 +478,45 @@ class DurableRuns:
 
     async def describe(self, run: str) -> dict[str, Any]:
         """Return a run as AWS's GetDurableExecution has it."""
-        return await self._handlers.run(lambda: self._runs.read(run, _described))
+        return await self._handlers.run(lambda: self._orchestrator.load(run, _to_aws_execution))
 
     async def function_of(self, run: str) -> FunctionId:
         """Return the function of a run."""
-        origin = await self._readers.run(lambda: self._runs.read(run, lambda found: found.origin))
+        origin = await self._readers.run(
+            lambda: self._orchestrator.load(run, lambda execution: execution.origin)
+        )
         return FunctionId(*origin["function"])
 
     async def history(self, run: str) -> list[dict[str, Any]]:
         """Return the events of a run as AWS's GetDurableExecutionHistory has them."""
-        return await self._handlers.run(lambda: self._runs.history(run))
+        return await self._handlers.run(lambda: self._orchestrator.history(run))
 
     async def stop(self, run: str, error: Mapping[str, Any] | None) -> float:
-        """Stop a run; return when that was."""
-        found = await self._handlers.run(lambda: self._runs.stop(run, error))
-        return found.ended_at or found.now
+        """Stop a run and return its end time."""
+        execution = await self._handlers.run(lambda: self._orchestrator.stop(run, error))
+        return execution.ended_at or execution.now
 
     async def invoke(
         self, function: str, payload: str, name: str, *, sender: Sender, waits: bool
     ) -> Execution:
-        """Begin a run; with `waits` return it once it has ended, or after the longest wait."""
+        """Start a run. With `waits`, return it when it ends or when the maximum wait has passed."""
         run = await self._handlers.run(lambda: self._starter.start(function, payload, name, sender))
         if waits:
-            wait = partial(self._runs.wait, run.id, self._seconds)
-            return await self._waiters.run(wait, run.third_party)
+            wait = partial(self._orchestrator.wait, run.id, self._seconds)
+            return await self._waiters.run(wait, run.tenant)
         return run
 
     def close(self, grace_seconds: float) -> None:
-        """Take no more requests, and give calls under way some time to end; then others repeat them."""
+        """Stop accepting requests, and give invocations in flight a grace period to finish."""
         self._is_closed = True
         self._handlers.close()
         self._readers.close()
         self._waiters.close()
-        self._runs.close(grace_seconds)
+        self._orchestrator.close(grace_seconds)
 
 
-def _described(run: Execution) -> dict[str, Any]:
-    found = {
+def _to_aws_execution(run: Execution) -> dict[str, Any]:
+    document = {
         "DurableExecutionArn": run.arn,
         "DurableExecutionName": run.name,
         "FunctionArn": run.origin["function_arn"],
@@ -503,4 +527,4 @@ def _described(run: Execution) -> dict[str, Any]:
         "Result": run.result,
         "Error": run.error,
     }
-    return {name: value for name, value in found.items() if value is not None}
+    return {name: value for name, value in document.items() if value is not None}

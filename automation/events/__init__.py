@@ -1,1 +1,1 @@
-"""Events as they come: parsed, checked and typed, with what functions' specifications say. No I/O."""
+"""Parses and validates incoming events and function specs into typed events. No I/O."""

@@ -1,4 +1,4 @@
-"""What a function's specification sets, and that and its changes in people's words."""
+"""A function's configuration, and descriptions of its settings and changes for users."""
 
 import json
 import re
@@ -18,11 +18,11 @@ from components.manifests.kept_calls import Keeping
 HANDLER_EVENT: Final = "HANDLER_EVENT"
 """Selects the format of a handler's input, one of HANDLER_EVENTS. See docs/guides/handlers.md."""
 
-VARIABLE: Final = "env."
-"""Comes before the name of an environment variable among other settings."""
+ENV_PREFIX: Final = "env."
+"""Prefix that distinguishes environment variables from other setting names."""
 
 HANDLER_EVENTS: Final = ("data", "mixed")
-"""The event's data alone, or with its attributes behind it, as for functions without the variable."""
+"""`data` is the event's data alone. `mixed` adds its attributes, and applies if the variable is unset."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,7 +38,7 @@ class SecretVariable:
 
 @dataclass(frozen=True, kw_only=True)
 class Schedule:
-    """A schedule on which a function is called."""
+    """A schedule on which a function is invoked."""
 
     name: str
     """Name of the schedule, unique in the function."""
@@ -52,14 +52,14 @@ class Schedule:
 
 @dataclass(frozen=True, kw_only=True)
 class FailureLimit:
-    """Share of failed calls at which a ready revision is rolled back."""
+    """The failure rate at which a ready revision is rolled back."""
 
     percent: int
-    """Failed calls in percent, 1 to 100, above which the revision is rolled back; 100: never."""
+    """Percentage of failed invocations, 1 to 100, above which it is rolled back. 100 means never."""
     min_calls: int = 20
-    """Number of calls below which the limit does not apply."""
+    """Number of invocations below which the limit does not apply."""
     watch_seconds: int = 600
-    """Seconds for which calls are watched after the revision has all of the traffic; 0: not watched then."""
+    """Seconds for which invocations are watched after the revision has all traffic. 0 disables this."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +73,7 @@ class RolloutPolicy:
     ready_within_seconds: int = 600
     """Seconds in which the revision must become ready: Knative's progress deadline."""
     failures: FailureLimit | None = None
-    """Limit for failed calls; None: no limit."""
+    """Limit for failed invocations. None means no limit."""
 
 
 AT_ONCE: Final = RolloutPolicy()
@@ -85,14 +85,14 @@ class Durable:
     """Limits of the runs of a durable function, see `automation.durable`."""
 
     timeout_seconds: int = 366 * 24 * 3600
-    """Longest duration of a run, its waits included."""
+    """Maximum duration of a run, including its waits."""
     retention_days: int = 14
     """Days for which a run is kept after its end."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Public:
-    """Who may call a function from the internet: with a token or a signature, or without both anybody."""
+    """Authentication for requests from the internet: a token or a signature. With neither, it is open."""
 
     token_from: str = ""
     """Name of the environment variable with the bearer tokens."""
@@ -114,7 +114,7 @@ class Configuration:
     cpu_limit: str = ""
     memory_limit: str = ""
     timeout_seconds: int | None = None
-    """Longest duration of one call."""
+    """Maximum duration of one invocation."""
     env: tuple[tuple[str, str], ...] = ()
     """Names and values of environment variables, sorted by name."""
     secrets: tuple[SecretVariable, ...] = ()
@@ -122,89 +122,94 @@ class Configuration:
     schedules: tuple[Schedule, ...] = ()
     """Schedules, sorted by name."""
     on: str = ""
-    """Events that start the function, as JSON text: a list of filters, see `automation.events.triggers`."""
+    """The function's subscriptions, as a JSON list of filters. See `automation.events.triggers`."""
     answers: str = ""
-    """Events that the handler answers with, as JSON text: `types`, and `mayCircle` if they may lead back."""
+    """The events that the handler returns, as JSON: `types`, and `mayCircle` if they may form a cycle."""
     connections: tuple[str, ...] = ()
-    """Names of what it reaches beside port 443, sorted; see `components.manifests.function_connections`."""
+    """Sorted names of its connections other than port 443.
+
+    See `components.manifests.function_connections`.
+    """
     durable: Durable | None = None
     """Limits of its runs if the handler is durable; None: it is not."""
     http: bool | None = None
-    """True: the handler answers requests of the web; None: only if it is a web application."""
+    """True if the handler serves HTTP requests. None means only if it is a web application."""
     calls: Keeping | None = None
-    """What is kept of its calls; None: as the environment has it."""
+    """Invocation history settings. None means the environment's."""
     public: Public | None = None
-    """Its callers from the internet; None: it is reached inside of the cluster only."""
+    """Its public access settings. None means that it is reachable only inside the cluster."""
     rollout: RolloutPolicy | None = None
     """Rollout policy of the function; None: the environment's."""
     failures: FailureLimit | None = None
-    """Limit for failed calls, which overrides the one in `rollout`; None: the environment's."""
+    """Limit for failed invocations, which overrides the one in `rollout`. None means the environment's."""
 
     @property
     def variables(self) -> frozenset[str]:
         """Names of all environment variables."""
-        return frozenset([*(name for name, _ in self.env), *(each.name for each in self.secrets)])
+        return frozenset([*(name for name, _ in self.env), *(secret.name for secret in self.secrets)])
 
     @property
     def by_name(self) -> dict[str, "str | SecretVariable"]:
-        """All environment variables by name: texts, and those from Secrets."""
-        return {**dict(self.env), **{one.name: one for one in self.secrets}}
+        """All environment variables by name, both literal values and Secret references."""
+        return {**dict(self.env), **{secret.name: secret for secret in self.secrets}}
 
-    def having(self, other: "Configuration", names: Iterable[str]) -> "Configuration":
-        """Return this configuration with the named `settings` as the other one has them, or without them."""
-        variables, others, changed = self.by_name, other.by_name, dict[str, Any]()
+    def with_settings_from(self, other: "Configuration", names: Iterable[str]) -> "Configuration":
+        """Return a copy in which the named settings have the other configuration's values, or are unset."""
+        variables, other_variables, changed = self.by_name, other.by_name, dict[str, Any]()
         for name in names:
-            key = name.removeprefix(VARIABLE)
+            key = name.removeprefix(ENV_PREFIX)
             if key == name:
-                changed |= {name: getattr(other, name)} if name in EVERYTHING else {}
+                changed |= {name: getattr(other, name)} if name in ALL_FIELDS else {}
             else:
                 variables.pop(key, None)
-                variables |= {key: others[key]} if key in others else {}
-        secrets = [one for one in variables.values() if isinstance(one, SecretVariable)]
-        texts = [(name, value) for name, value in variables.items() if isinstance(value, str)]
-        ordered = tuple(sorted(secrets, key=lambda one: one.name))
-        return replace(self, env=tuple(sorted(texts)), secrets=ordered, **changed)
+                variables |= {key: other_variables[key]} if key in other_variables else {}
+        secrets = [variable for variable in variables.values() if isinstance(variable, SecretVariable)]
+        literals = [(name, value) for name, value in variables.items() if isinstance(value, str)]
+        ordered = tuple(sorted(secrets, key=lambda variable: variable.name))
+        return replace(self, env=tuple(sorted(literals)), secrets=ordered, **changed)
 
     @property
     def settings(self) -> frozenset[str]:
         """Names of all that is set: of fields, and `env.NAME` for variables."""
-        plain = (
-            name for name in EVERYTHING - {"env", "secrets"} if getattr(self, name) != getattr(PLAIN, name)
+        field_names = (
+            name
+            for name in ALL_FIELDS - {"env", "secrets"}
+            if getattr(self, name) != getattr(EMPTY_CONFIGURATION, name)
         )
-        return frozenset([*plain, *(VARIABLE + name for name in self.variables)])
+        return frozenset([*field_names, *(ENV_PREFIX + name for name in self.variables)])
 
-    def changed(self, other: "Configuration", names: frozenset[str]) -> "Configuration":
-        """Return this configuration with the named fields taken from the other one, which may replace it.
+    def with_fields_from(self, other: "Configuration", names: frozenset[str]) -> "Configuration":
+        """Return a copy with the named fields taken from the other configuration.
 
-        HANDLER_EVENT stays unless the other one has it, because the function's code relies on it.
+        HANDLER_EVENT is retained unless the other one sets it, because the function's code relies on it.
         """
-        some = {name: getattr(other, name) for name in names}
-        changed = other if names == EVERYTHING else replace(self, **some)
-        if HANDLER_EVENT in changed.variables:
-            return changed
-        kept = [each for each in self.env if each[0] == HANDLER_EVENT]
-        return replace(changed, env=tuple(sorted([*changed.env, *kept]))) if kept else changed
+        overrides = {name: getattr(other, name) for name in names}
+        result = other if names == ALL_FIELDS else replace(self, **overrides)
+        if HANDLER_EVENT in result.variables:
+            return result
+        handler_event = [variable for variable in self.env if variable[0] == HANDLER_EVENT]
+        return replace(result, env=tuple(sorted([*result.env, *handler_event]))) if handler_event else result
 
 
-PLAIN: Final = Configuration()
+EMPTY_CONFIGURATION: Final = Configuration()
 """Configuration of a function that sets none."""
 
-NEW: Final = Configuration(env=((HANDLER_EVENT, "data"),))
+NEW_FUNCTION_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "data"),))
 """Configuration that new functions begin with."""
 
-MIXED: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
-"""The same for code that reads the event's attributes from the handler's first argument."""
+MIXED_EVENT_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
+"""The initial configuration for code that reads event attributes from the handler's first argument."""
 
-SCALE: Final = (
+SCALE_FIELDS: Final = (
     "min_scale",
     "max_scale",
     "target_concurrency",
     "container_concurrency",
     "scale_down_delay_seconds",
 )
-"""Names of the fields that say how many instances there are, and when."""
+"""Names of the autoscaling fields."""
 
-EVERYTHING: Final = frozenset(field.name for field in fields(Configuration))
+ALL_FIELDS: Final = frozenset(field.name for field in fields(Configuration))
 """Names of all fields of a configuration."""
 
 
@@ -212,10 +217,10 @@ EVERYTHING: Final = frozenset(field.name for field in fields(Configuration))
 class Layers:
     """Where the settings come from, see `functions.setting_layers`. Names are those of `settings`."""
 
-    file: Configuration = PLAIN
+    file: Configuration = EMPTY_CONFIGURATION
     in_file: frozenset[str] | None = None
-    """Names of what function.yaml sets; None: nobody has looked at it."""
-    flags: Configuration = PLAIN
+    """Names of the settings in function.yaml. None if the file has not been read."""
+    flags: Configuration = EMPTY_CONFIGURATION
     by_flags: frozenset[str] = frozenset()
     unset: frozenset[str] = frozenset()
 
@@ -223,12 +228,12 @@ class Layers:
 # Converts Kubernetes quantities of CPU and memory to numbers.
 
 
-def cores(quantity: str) -> float:
+def parse_cpu(quantity: str) -> float:
     """Return the number of cores of a CPU quantity."""
     return float(quantity[:-1]) / 1000 if quantity.endswith("m") else float(quantity)
 
 
-def octets(quantity: str) -> int:
+def parse_memory(quantity: str) -> int:
     """Return the number of bytes of a memory quantity."""
     number = re.match(r"[0-9]+", quantity)
     assert number is not None
@@ -239,46 +244,46 @@ def octets(quantity: str) -> int:
 # Limits of a function's runs as Jobs.
 
 GPU: Final = "nvidia.com/gpu"
-LONGEST_SECONDS: Final = 7 * 24 * 3600
-MOST_TRIES: Final = 10
+MAX_JOB_SECONDS: Final = 7 * 24 * 3600
+MAX_JOB_ATTEMPTS: Final = 10
 MAX_PAYLOAD_BYTES: Final = 64 * 1024
-"""Largest data of an event that runs a function as a Job: it travels in the Job."""
+"""Maximum data size of an event that starts a Job, because the Job object contains it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class JobLimits:
-    """What one run may take, and where it runs."""
+    """The resource limits and placement of one run."""
 
     timeout_seconds: int = 3600
     cpu: str = "1"
     memory: str = "1Gi"
-    """Kubernetes quantities, for request and limit: a run of hours should not depend on its neighbours."""
+    """Kubernetes quantities for both request and limit, so that a long run is isolated from other pods."""
     devices: tuple[tuple[str, int], ...] = ()
     """Extended resources of nodes with their number, sorted."""
     node_selector: tuple[tuple[str, str], ...] = ()
     """Labels of the nodes that it may run on, sorted."""
     tries: int = 3
-    """How often it is begun if its pod is lost or a try may help; 1: once."""
+    """Maximum number of attempts after a lost pod or a retryable error. 1 means no retry."""
     schedules: tuple[str, ...] = ()
     """Names of the function's schedules that run it as a Job."""
 
     @property
     def _sizes(self) -> dict[str, tuple[float, object]]:
-        """What a run may take, by name: as a number, and as it is written."""
-        whole = {"timeoutSeconds": self.timeout_seconds, "tries": self.tries, **dict(self.devices)}
+        """Each limit by name, as a number and as it is written."""
+        counts = {"timeoutSeconds": self.timeout_seconds, "tries": self.tries, **dict(self.devices)}
         return {
-            "cpu": (cores(self.cpu), self.cpu),
-            "memory": (octets(self.memory), self.memory),
-            **{name: (number, number) for name, number in whole.items()},
+            "cpu": (parse_cpu(self.cpu), self.cpu),
+            "memory": (parse_memory(self.memory), self.memory),
+            **{name: (number, number) for name, number in counts.items()},
         }
 
-    def exceeded_by(self, wanted: "JobLimits") -> list[str]:
-        """Return what a run wants above these limits, with what is allowed."""
-        most = self._sizes
+    def exceeded_by(self, requested: "JobLimits") -> list[str]:
+        """Describe each requested value that exceeds these limits."""
+        limits = self._sizes
         return [
-            f"{name} {text} is not allowed; allowed: at most {most[name][1] if name in most else 0}"
-            for name, (size, text) in wanted._sizes.items()
-            if size > (most[name][0] if name in most else 0)
+            f"{name} {text} is not allowed; allowed: at most {limits[name][1] if name in limits else 0}"
+            for name, (size, text) in requested._sizes.items()
+            if size > (limits[name][0] if name in limits else 0)
         ]
 
 
@@ -294,12 +299,11 @@ class JobChanges:
     tries: int | None = None
 
 
-# Differences of two configurations in people's words.
+# Describes the differences between two configurations for users.
 
-_SHOWN: Final = 60
-"""Characters of a value."""
+_MAX_VALUE_CHARACTERS: Final = 60
 
-_SETTINGS: Final[Mapping[str, tuple[str, object]]] = {
+_LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
     "min_scale": ("minimum replicas", FunctionArgs.min_scale),
     "max_scale": ("maximum replicas", FunctionArgs.max_scale),
     "target_concurrency": ("target concurrency", FunctionArgs.target_concurrency),
@@ -311,12 +315,12 @@ _SETTINGS: Final[Mapping[str, tuple[str, object]]] = {
     "memory_limit": ("memory limit", FunctionArgs.limits[1]),
     "timeout_seconds": ("timeout in seconds", "the platform default"),
 }
-"""Fields of a configuration with their name for people, and the value that applies without one."""
+"""Each field's label for users, and its default value."""
 
 
 def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
     """Yield the variables that differ."""
-    before, after = _values(old), _values(new)
+    before, after = _variable_descriptions(old), _variable_descriptions(new)
     for name in sorted({*before, *after}):
         if name not in after:
             yield f"{name} is removed"
@@ -326,17 +330,19 @@ def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
             yield f"{name} changes from {before[name]} to {after[name]}"
 
 
-def _values(configuration: Configuration) -> dict[str, str]:
-    """Return the variables' values for people, and the places of those from Secrets."""
-    plain = {name: _short(value) or "empty" for name, value in configuration.env}
-    return plain | {one.name: f"key {one.key} of Secret {one.secret}" for one in configuration.secrets}
+def _variable_descriptions(configuration: Configuration) -> dict[str, str]:
+    """Describe each variable's value or Secret reference."""
+    literals = {name: _truncate(value) or "empty" for name, value in configuration.env}
+    return literals | {
+        secret.name: f"key {secret.key} of Secret {secret.secret}" for secret in configuration.secrets
+    }
 
 
 def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
     """Yield what differs in scale, resources, time limit and rollout."""
-    for name, (label, usual) in _SETTINGS.items():
-        before, after = (getattr(one, name) for one in (old, new))
-        before, after = (usual if one in (None, "") else one for one in (before, after))
+    for name, (label, default) in _LABELS_AND_DEFAULTS.items():
+        before, after = (getattr(configuration, name) for configuration in (old, new))
+        before, after = (default if value in (None, "") else value for value in (before, after))
         if before != after:
             yield f"{label} changes from {before} to {after}"
     if old.durable != new.durable:
@@ -349,9 +355,9 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
     if old.http != new.http:
         yield f"the handler {('serves' if new.http else 'no longer serves')} HTTP requests"
     if old.calls != new.calls:
-        yield kept_of_calls(new.calls or Keeping())
+        yield describe_history_settings(new.calls or Keeping())
     if new.public and old.public != new.public:
-        yield f"the function is public {callers(vars(new.public))}"
+        yield f"the function is public {describe_authentication(vars(new.public))}"
     if old.rollout != new.rollout:
         steps = "".join(f"{step}%, then " for step in new.rollout.steps) if new.rollout else ""
         yield (
@@ -359,12 +365,14 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
             f"traffic{('' if new.rollout else ', unless the platform sets canary steps')}"
         )
     if old.failures != new.failures:
-        most = f"more than {new.failures.percent}%" if new.failures else "the platform's default percentage"
-        yield f"new revisions are rolled back if {most} of their invocations fail"
+        threshold = (
+            f"more than {new.failures.percent}%" if new.failures else "the platform's default percentage"
+        )
+        yield f"new revisions are rolled back if {threshold} of their invocations fail"
 
 
-def kept_of_calls(keeping: Keeping) -> str:
-    """Return what is kept of a function's calls."""
+def describe_history_settings(keeping: Keeping) -> str:
+    """Describe which of a function's invocations are recorded."""
     if keeping.off:
         return "only failed invocations are recorded"
     requests = ", including outgoing HTTP requests" if keeping.requests else ""
@@ -373,10 +381,10 @@ def kept_of_calls(keeping: Keeping) -> str:
     )
 
 
-def callers(public: Mapping[str, str]) -> str:
-    """Return who may call a function from the internet, by the fields of its Public."""
-    ways = {"token_from": "a token from", "signature_from": "a signature made with a key from"}
-    needed = [f"{way} {public[name]}" for name, way in ways.items() if public.get(name)]
+def describe_authentication(public: Mapping[str, str]) -> str:
+    """Describe who may invoke a function from the internet, from the fields of its Public."""
+    methods = {"token_from": "a token from", "signature_from": "a signature made with a key from"}
+    needed = [f"{method} {public[name]}" for name, method in methods.items() if public.get(name)]
     return f"for callers with {' or '.join(needed)}" if needed else "without authentication"
 
 
@@ -394,58 +402,63 @@ def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:
 
 def changed_schedules(old: Configuration, new: Configuration) -> Iterator[str]:
     """Yield the schedules that differ."""
-    before, after = ({one.name: one for one in each.schedules} for each in (old, new))
+    before, after = (
+        {schedule.name: schedule for schedule in configuration.schedules} for configuration in (old, new)
+    )
     for name in sorted({*before, *after}):
         if name not in after:
             yield f"{name} is removed"
         elif name not in before:
-            yield f"{name} is added: {_times(after[name])}"
-        elif _times(before[name]) != _times(after[name]):
-            yield f"{name} changes from {_times(before[name])} to {_times(after[name])}"
+            yield f"{name} is added: {_describe_schedule(after[name])}"
+        elif _describe_schedule(before[name]) != _describe_schedule(after[name]):
+            yield f"{name} changes from {_describe_schedule(before[name])} to {_describe_schedule(after[name])}"
         elif before[name] != after[name]:
-            payloads = [_short(one[name].payload) for one in (after, before)]
+            payloads = [_truncate(schedules[name].payload) for schedules in (after, before)]
             yield f"the payload of {name} changes from {payloads[1]} to {payloads[0]}"
 
 
 def changed_events(old: Configuration, new: Configuration) -> Iterator[str]:
-    """Yield the events that start the function from now on, and those that do so no more."""
-    before, after = ([taken(entry) for entry in json.loads(one.on or "[]")] for one in (old, new))
+    """Yield the subscriptions that are added and removed."""
+    before, after = (
+        [describe_subscription(entry) for entry in json.loads(configuration.on or "[]")]
+        for configuration in (old, new)
+    )
     yield from (f"subscribes to {text}" for text in after if text not in before)
     yield from (f"unsubscribes from {text}" for text in before if text not in after)
 
 
-def taken(entry: Mapping[str, Any]) -> str:
-    """Return an entry of `on` in words, such as `order.paid from shop`."""
-    said = {
+def describe_subscription(entry: Mapping[str, Any]) -> str:
+    """Describe an entry of `on`, such as `order.paid from shop`."""
+    conditions = {
         name: " or ".join([value] if isinstance(value, str) else value)
         for name, value in entry.items()
         if name != "filters"
     }
-    text = said.get("type", "any event")
-    text += f" from {said['source']}" if "source" in said else ""
-    text += f" with subject {said['subject']}" if "subject" in said else ""
-    filters = [json.dumps(each) for each in entry.get("filters", ())]
+    text = conditions.get("type", "any event")
+    text += f" from {conditions['source']}" if "source" in conditions else ""
+    text += f" with subject {conditions['subject']}" if "subject" in conditions else ""
+    filters = [json.dumps(condition) for condition in entry.get("filters", ())]
     return text + (f" matching {' and '.join(filters)}" if filters else "")
 
 
-def _times(schedule: Schedule) -> str:
+def _describe_schedule(schedule: Schedule) -> str:
     return schedule.cron + (f" in {schedule.time_zone}" if schedule.time_zone else "")
 
 
-def _short(value: str) -> str:
-    return value if len(value) <= _SHOWN else f"{value[:_SHOWN]}…"
+def _truncate(value: str) -> str:
+    return value if len(value) <= _MAX_VALUE_CHARACTERS else f"{value[:_MAX_VALUE_CHARACTERS]}…"
 
 
-# What a configuration says in people's words; the input is the REST API's.
+# Describes a configuration for users. The input is the JSON of the REST API.
 
 
 def is_web(revision: Mapping[str, Any]) -> bool:
-    """Return whether a revision answers requests of the web."""
+    """Return whether a revision serves HTTP requests."""
     return bool(revision["handler"].startswith(WEB) or {"http", "public"} & revision["configuration"].keys())
 
 
-def kind_of(revision: Mapping[str, Any]) -> str:
-    """Return what a revision does at its address."""
+def describe_handler(revision: Mapping[str, Any]) -> str:
+    """Describe how a revision handles requests."""
     if revision["handler"] == "Dockerfile":
         return "a custom server built from a Dockerfile"
     if revision["handler"] == WEB + OWN_SERVER:
@@ -462,37 +475,40 @@ def kind_of(revision: Mapping[str, Any]) -> str:
     return "a handler: JSON sent to POST / is an event; GET, forms and other paths are HTTP requests"
 
 
-def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield what a configuration sets, with a label; what it leaves out is the environment's default."""
-    least, most = found.get("min_scale"), found.get("max_scale")
-    if least is not None or most is not None:
-        yield "Replicas", f"minimum {least or 0}" + (f", maximum {most}" if most is not None else "")
-    if limit := found.get("container_concurrency"):
+def describe_settings(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield a label and a value for each explicit setting. Others use the environment's default."""
+    min_scale, max_scale = configuration.get("min_scale"), configuration.get("max_scale")
+    if min_scale is not None or max_scale is not None:
+        yield (
+            "Replicas",
+            f"minimum {min_scale or 0}" + (f", maximum {max_scale}" if max_scale is not None else ""),
+        )
+    if limit := configuration.get("container_concurrency"):
         yield "Concurrency limit", f"{limit} per replica"
     sizes = [
-        found.get("cpu_limit") or found.get("cpu_request"),
-        found.get("memory_limit") or found.get("memory_request"),
+        configuration.get("cpu_limit") or configuration.get("cpu_request"),
+        configuration.get("memory_limit") or configuration.get("memory_request"),
     ]
     if any(sizes):
-        said = [f"{sizes[0]} CPU" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
-        yield "Resources per replica", ", ".join(filter(None, said))
-    if timeout := found.get("timeout_seconds"):
+        resources = [f"{sizes[0]} CPU" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
+        yield "Resources per replica", ", ".join(filter(None, resources))
+    if timeout := configuration.get("timeout_seconds"):
         yield "Timeout", f"{timeout} s"
-    if connections := found.get("connections"):
+    if connections := configuration.get("connections"):
         yield "Connections", ", ".join(connections)
-    if calls := found.get("calls"):
+    if calls := configuration.get("calls"):
         keeping = Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
-        yield "Invocation history", kept_of_calls(keeping)
-    if "public" in found:
-        yield "Public", callers(found["public"])
-    for one in found.get("schedules", ()):
-        yield f"Schedule {one['name']}", f"{one['schedule']} ({one['time_zone'] or 'UTC'})"
-    for name, text in found.get("env", {}).items():
+        yield "Invocation history", describe_history_settings(keeping)
+    if "public" in configuration:
+        yield "Public", describe_authentication(configuration["public"])
+    for entry in configuration.get("schedules", ()):
+        yield f"Schedule {entry['name']}", f"{entry['schedule']} ({entry['time_zone'] or 'UTC'})"
+    for name, text in configuration.get("env", {}).items():
         if name != "HANDLER_EVENT":
             yield name, str(text)
-    for one in found.get("secrets", ()):
-        yield one["name"], f"from key {one['key']} of Secret {one['secret']}"
-    if rollout := found.get("rollout"):
+    for entry in configuration.get("secrets", ()):
+        yield entry["name"], f"from key {entry['key']} of Secret {entry['secret']}"
+    if rollout := configuration.get("rollout"):
         steps = ", ".join(f"{step}%" for step in (*rollout["steps"], 100))
         pause = (
             f"advancing every {rollout['pause_seconds']} s"

@@ -1,7 +1,8 @@
-"""Cron schedules as Knative's PingSource reads them, with the syntax and times of robfig/cron v3. Pure.
+"""Cron schedules as Knative's PingSource reads them, following robfig/cron v3. Pure.
 
-Five fields, or six with seconds first; names of months and weekdays; `@daily` and similar, but not `@every`,
-`L`, `W` or `#`. The service refuses what cannot be read, and the local platform calls at these times.
+A schedule has five fields, or six with seconds first. Names of months and weekdays are supported, as are
+`@daily` and similar. `@every`, `L`, `W` and `#` are not. The control plane rejects schedules that cannot be
+parsed, and the local platform invokes functions at these times.
 """
 
 import datetime
@@ -13,7 +14,7 @@ from typing import Final
 
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
-_SHORT: Final = {
+_MACROS: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
     "@monthly": "0 0 1 * *",
@@ -22,7 +23,7 @@ _SHORT: Final = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_LONGEST: Final = datetime.timedelta(days=5 * 366)
+_SEARCH_LIMIT: Final = datetime.timedelta(days=5 * 366)
 """The search for the next time ends after this period: 30 February never comes."""
 _ENTRY: Final = re.compile(
     r"(?:[*?]|(?P<low>\w+)(?:-(?P<high>\w+))?)(?:/0*(?P<step>[1-9][0-9]{0,8}))?", re.ASCII
@@ -53,29 +54,29 @@ class Cron:
     """Whether a match of day or weekday is enough, which is so if both fields are restricted."""
     zone: zoneinfo.ZoneInfo | datetime.timezone
 
-    def after(self, moment: datetime.datetime) -> datetime.datetime | None:
-        """Return the first scheduled time after `moment`, in UTC, or None.
+    def next_after(self, start: datetime.datetime) -> datetime.datetime | None:
+        """Return the first scheduled time after `start`, in UTC, or None.
 
-        As in robfig/cron, times that the clock skips in spring are left out, and those that it repeats in
-        autumn come twice.
+        As in robfig/cron, times that daylight saving skips are omitted, and times that it repeats occur
+        twice.
         """
-        found = moment.astimezone(datetime.UTC).replace(microsecond=0) + datetime.timedelta(seconds=1)
-        latest = moment + _LONGEST
-        while found < latest:
-            local = found.astimezone(self.zone)
+        candidate = start.astimezone(datetime.UTC).replace(microsecond=0) + datetime.timedelta(seconds=1)
+        latest = start + _SEARCH_LIMIT
+        while candidate < latest:
+            local = candidate.astimezone(self.zone)
             if not self._has_day(local):
                 tomorrow = local.date() + datetime.timedelta(days=1)
-                found = datetime.datetime.combine(tomorrow, datetime.time(), self.zone).astimezone(
+                candidate = datetime.datetime.combine(tomorrow, datetime.time(), self.zone).astimezone(
                     datetime.UTC
                 )
             elif local.hour not in self.hours:
-                found += datetime.timedelta(minutes=60 - local.minute, seconds=-local.second)
+                candidate += datetime.timedelta(minutes=60 - local.minute, seconds=-local.second)
             elif local.minute not in self.minutes:
-                found += datetime.timedelta(seconds=60 - local.second)
+                candidate += datetime.timedelta(seconds=60 - local.second)
             elif local.second not in self.seconds:
-                found += datetime.timedelta(seconds=1)
+                candidate += datetime.timedelta(seconds=1)
             else:
-                return found
+                return candidate
         return None
 
     def _has_day(self, local: datetime.datetime) -> bool:
@@ -83,33 +84,33 @@ class Cron:
         return local.month in self.months and (day or weekday if self.either else day and weekday)
 
 
-def plain(text: str) -> str:
-    """Return a crontab's schedule as PingSources take it: Sunday as 0, and one space between fields."""
+def normalize(text: str) -> str:
+    """Normalize a crontab schedule for a PingSource: Sunday as 0, and one space between fields."""
     *fields, weekdays = text.split() or [""]
-    return " ".join((*fields, _SUNDAY.sub(_listed, weekdays) if fields else weekdays))
+    return " ".join((*fields, _SUNDAY.sub(_expand_sunday_range, weekdays) if fields else weekdays))
 
 
-def _listed(found: re.Match[str]) -> str:
+def _expand_sunday_range(match: re.Match[str]) -> str:
     """Return the days of a range that ends with Sunday as the seventh day."""
-    low = _value(found["first"] or "7", 0, _WEEKDAYS)
+    low = _parse_value(match["first"] or "7", 0, _WEEKDAYS)
     return (
-        ",".join(str(day % 7) for day in range(low, 8, int(found["step"] or 1))) if 0 <= low < 8 else found[0]
+        ",".join(str(day % 7) for day in range(low, 8, int(match["step"] or 1))) if 0 <= low < 8 else match[0]
     )
 
 
 def parse(text: str, zone: str = "") -> Cron:
     """Return the schedule of a PingSource's `schedule` and `timezone`. Raises CronError."""
-    fields = _SHORT.get(text, text).split()
+    fields = _MACROS.get(text, text).split()
     if len(fields) not in (5, 6):
         raise CronError(f"expected 5 to 6 fields, found {len(fields)}: {text!r}")
     seconds, minutes, hours, days, months, weekdays = fields if len(fields) == 6 else ["0", *fields]
     return Cron(
-        seconds=_values(seconds, 0, 59),
-        minutes=_values(minutes, 0, 59),
-        hours=_values(hours, 0, 23),
-        days=_values(days, 1, 31),
-        months=_values(months, 1, 12, _MONTHS),
-        weekdays=_values(weekdays, 0, 6, _WEEKDAYS),
+        seconds=_parse_field(seconds, 0, 59),
+        minutes=_parse_field(minutes, 0, 59),
+        hours=_parse_field(hours, 0, 23),
+        days=_parse_field(days, 1, 31),
+        months=_parse_field(months, 1, 12, _MONTHS),
+        weekdays=_parse_field(weekdays, 0, 6, _WEEKDAYS),
         either=not (_is_any(days) or _is_any(weekdays)),
         zone=time_zone(zone),
     )
@@ -130,23 +131,29 @@ def _is_any(field: str) -> bool:
     )
 
 
-def _values(field: str, least: int, greatest: int, names: Sequence[str] = ()) -> frozenset[int]:
-    found: set[int] = set()
+def _parse_field(field: str, minimum: int, maximum: int, names: Sequence[str] = ()) -> frozenset[int]:
+    values: set[int] = set()
     for entry in field.split(","):
-        if not (parts := _ENTRY.fullmatch(entry)):
+        if not (match := _ENTRY.fullmatch(entry)):
             raise CronError(f"{entry!r} is not a number, name or range with an optional step")
-        first, last = least, greatest
-        if parts["low"]:
-            first = _value(parts["low"], least, names)
-            last = _value(parts["high"], least, names) if parts["high"] else last if parts["step"] else first
-        if not least <= first <= last <= greatest:
-            raise CronError(f"{entry!r} is not between {least} and {greatest}")
-        found.update(range(first, last + 1, int(parts["step"] or 1)))
-    return frozenset(found)
+        first, last = minimum, maximum
+        if match["low"]:
+            first = _parse_value(match["low"], minimum, names)
+            last = (
+                _parse_value(match["high"], minimum, names)
+                if match["high"]
+                else last
+                if match["step"]
+                else first
+            )
+        if not minimum <= first <= last <= maximum:
+            raise CronError(f"{entry!r} is not between {minimum} and {maximum}")
+        values.update(range(first, last + 1, int(match["step"] or 1)))
+    return frozenset(values)
 
 
-def _value(text: str, least: int, names: Sequence[str]) -> int:
-    """Return the number that a text stands for; -1 for none."""
+def _parse_value(text: str, minimum: int, names: Sequence[str]) -> int:
+    """Return the number that a name or digit string stands for, or -1."""
     if text.lower() in names:
-        return least + names.index(text.lower())
+        return minimum + names.index(text.lower())
     return int(text) if text.isdecimal() and len(text) < 9 else -1

@@ -1,4 +1,4 @@
-"""Reads fields of events: each problem is noted with its place, the value and what is allowed."""
+"""Reads and validates event fields. Each problem names the field, its value and what is allowed."""
 
 import datetime
 import functools
@@ -14,7 +14,7 @@ from automation.events.http_binding import PREFIX
 from automation.events.model import Event, EventMeta, FunctionId
 from components import naming
 
-# Formats of the texts in events, such as names of images and buckets, with what errors say of them.
+# Formats of the strings in events, such as image and bucket names, with descriptions for errors.
 
 MAX_KEY_BYTES: Final = 1024
 """Longest object key, in UTF-8 bytes: the limit of S3."""
@@ -43,20 +43,20 @@ def is_object_key(key: str) -> bool:
 
 @dataclass(frozen=True)
 class Syntax:
-    """Syntax of a text: a test, and its description for error messages."""
+    """The syntax of a string: a predicate, and its description for error messages."""
 
     allowed: str
     accepts: Callable[[str], bool]
 
 
 def matching(pattern: str, allowed: str) -> Syntax:
-    """Return the syntax of a text that matches a pattern as a whole."""
+    """Return the syntax of strings that fully match a pattern."""
     compiled = re.compile(pattern)
     return Syntax(allowed, lambda text: compiled.fullmatch(text) is not None)
 
 
 def one_of(*allowed: str) -> Syntax:
-    """Return the syntax of a text that is one of a list."""
+    """Return the syntax of strings that are in a list."""
     return Syntax(", ".join(allowed), allowed.__contains__)
 
 
@@ -102,18 +102,18 @@ PRINTABLE: Final = Syntax(
 # problems.
 
 MAX_SHOWN_CHARACTERS: Final = 80
-"""Length to which error messages cut a refused value, which may be of any size."""
+"""Length to which error messages truncate a rejected value, which may be of any size."""
 
 _QUOTED: Final = re.compile(r'"((?:[^"\\]|\\.)*)"')
 _ESCAPED: Final = re.compile(r"\\(.)")
 
 
-def moment(value: Any) -> datetime.datetime | None:
+def parse_time(value: Any) -> datetime.datetime | None:
     """Return a time in UTC; None for an invalid time, one without a zone, or one outside the calendar."""
     try:
-        found = datetime.datetime.fromisoformat(value) if isinstance(value, str) else value
-        aware = isinstance(found, datetime.datetime) and found.tzinfo is not None
-        return found.astimezone(datetime.UTC) if aware else None
+        parsed = datetime.datetime.fromisoformat(value) if isinstance(value, str) else value
+        aware = isinstance(parsed, datetime.datetime) and parsed.tzinfo is not None
+        return parsed.astimezone(datetime.UTC) if aware else None
     except (ValueError, OverflowError):
         return None
 
@@ -148,22 +148,22 @@ def header_attributes(headers: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def whole(value: Any) -> int | None:
+def as_integer(value: Any) -> int | None:
     """Return a value as an integer, or None. As in JSON Schema, 30.0 is an integer and true is not."""
     if isinstance(value, float) and value.is_integer():
         return int(value)
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
-def shown(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Return a JSON value for an error message: ASCII, short, never a whole document."""
     if isinstance(value, dict):
         return "an object"
     if isinstance(value, list):
         return "a list"
     text = value[:MAX_SHOWN_CHARACTERS] if isinstance(value, str) else value
-    cut = "..." if isinstance(value, str) and len(value) > MAX_SHOWN_CHARACTERS else ""
-    return json.dumps(text)[: 6 * MAX_SHOWN_CHARACTERS] + cut
+    ellipsis = "..." if isinstance(value, str) and len(value) > MAX_SHOWN_CHARACTERS else ""
+    return json.dumps(text)[: 6 * MAX_SHOWN_CHARACTERS] + ellipsis
 
 
 @functools.cache
@@ -194,13 +194,13 @@ class Fields:
         """Return a field's path for problems: in camelCase, as in the docs, for fields of inner objects."""
         return f"{self._where}.{spellings(name)[-1]}" if self._where else name
 
-    def note(self, name: str, problem: str) -> None:
-        """Note a problem with a field."""
+    def add_problem(self, name: str, problem: str) -> None:
+        """Record a problem with a field."""
         self.problems.append(f"{name}: {problem}")
 
-    def refuse(self, name: str, value: Any, allowed: str) -> None:
-        """Note that a field has a value which is not allowed, and what is."""
-        self.note(name, f"{shown(value)} is not allowed; allowed: {allowed}")
+    def reject(self, name: str, value: Any, allowed: str) -> None:
+        """Record that a field's value is not allowed, and what is allowed."""
+        self.add_problem(name, f"{format_value(value)} is not allowed; allowed: {allowed}")
 
     @property
     def names(self) -> frozenset[str]:
@@ -216,39 +216,39 @@ class Fields:
 
         Different values under two of the names are a problem; `1` and `true` are different.
         """
-        found = [
+        present = [
             (spelling, value)
             for spelling in _all_spellings(names)
             if (value := self.data.get(spelling)) is not None
         ]
-        if not found:
+        if not present:
             return None
-        (chosen, value), *others = found
-        for other, contrary in others:
-            if (isinstance(contrary, bool), contrary) != (isinstance(value, bool), value):
-                self.note(
+        (first_name, value), *others = present
+        for other, other_value in others:
+            if (isinstance(other_value, bool), other_value) != (isinstance(value, bool), value):
+                self.add_problem(
                     self.path(other),
-                    f"{shown(contrary)} conflicts with {chosen} {shown(value)}; send only one of them",
+                    f"{format_value(other_value)} conflicts with {first_name} {format_value(value)}; send only one of them",
                 )
         return value
 
     def text(self, *names: str, syntax: Syntax) -> str | None:
-        """Return an optional text of the given syntax."""
+        """Return an optional string of the given syntax."""
         value = self.value(*names)
         if value is None or (isinstance(value, str) and syntax.accepts(value)):
             return value
-        self.refuse(self.path(names[0]), value, syntax.allowed)
+        self.reject(self.path(names[0]), value, syntax.allowed)
         return None
 
     def required(self, *names: str, syntax: Syntax) -> str:
-        """Return a required text; an empty string if there is a problem."""
-        found = self.text(*names, syntax=syntax)
-        if found is None and not self.has(*names):
-            self.note(self.path(names[0]), f"missing; send {' or '.join(names)}: {syntax.allowed}")
-        return found or ""
+        """Return a required string, or an empty one if there is a problem."""
+        value = self.text(*names, syntax=syntax)
+        if value is None and not self.has(*names):
+            self.add_problem(self.path(names[0]), f"missing; send {' or '.join(names)}: {syntax.allowed}")
+        return value or ""
 
     def choice(self, *names: str, allowed: tuple[str, ...]) -> str | None:
-        """Return an optional text that is one of a list."""
+        """Return an optional string that must be in a list."""
         return self.text(*names, syntax=one_of(*allowed))
 
     def integer(self, *names: str, minimum: int, maximum: int) -> int | None:
@@ -256,10 +256,10 @@ class Fields:
         value = self.value(*names)
         if value is None:
             return None
-        number = whole(value)
+        number = as_integer(value)
         if number is not None and minimum <= number <= maximum:
             return number
-        self.refuse(self.path(names[0]), value, f"an integer from {minimum} to {maximum}")
+        self.reject(self.path(names[0]), value, f"an integer from {minimum} to {maximum}")
         return None
 
     def flag(self, *names: str) -> bool:
@@ -267,52 +267,52 @@ class Fields:
         value = self.value(*names)
         if value is None or isinstance(value, bool):
             return bool(value)
-        self.refuse(self.path(names[0]), value, "true or false")
+        self.reject(self.path(names[0]), value, "true or false")
         return False
 
     def lines(self, *names: str, most: int, limit: int) -> tuple[str, ...]:
-        """Return the last `most` texts of a list, each cut to its first `limit` characters."""
+        """Return the last `most` strings of a list, each truncated to `limit` characters."""
         value = self.value(*names)
         if value is None:
             return ()
         if not isinstance(value, list) or not all(isinstance(line, str) for line in value):
-            self.refuse(self.path(names[0]), value, "a list of strings")
+            self.reject(self.path(names[0]), value, "a list of strings")
             return ()
         return tuple(line[:limit].encode("utf-8", "replace").decode("utf-8") for line in value[-most:])
 
-    def prose(self, *names: str, limit: int) -> str:
+    def free_text(self, *names: str, limit: int) -> str:
         """Return the last `limit` characters of a free text; a value of another type is a problem."""
         value = self.value(*names)
         if value is None:
             return ""
         if not isinstance(value, str):
-            self.refuse(self.path(names[0]), value, "text")
+            self.reject(self.path(names[0]), value, "text")
             return ""
         return value[-limit:].encode("utf-8", "replace").decode("utf-8")
 
 
-def section(fields: Fields, name: str, *known: str) -> Fields:
-    """Return an object's fields; a value of another type is a problem, and so is a field beside `known`."""
+def section(fields: Fields, name: str, *allowed: str) -> Fields:
+    """Return a nested object's fields. Another type, or a field not in `allowed`, is a problem."""
     value, path = fields.value(name), fields.path(name)
     if value is not None and not isinstance(value, dict):
-        fields.refuse(path, value, "an object")
-    found = Fields(value if isinstance(value, dict) else {}, fields.problems, path)
-    if known:
-        only(found, path, *known)
-    return found
+        fields.reject(path, value, "an object")
+    nested = Fields(value if isinstance(value, dict) else {}, fields.problems, path)
+    if allowed:
+        reject_unknown_fields(nested, path, *allowed)
+    return nested
 
 
-def given(**values: Any) -> dict[str, Any]:
+def without_none(**values: Any) -> dict[str, Any]:
     """Return the values that an event has, so that the others keep their defaults."""
     return {name: value for name, value in values.items() if value is not None}
 
 
-def only(fields: Fields, where: str, *names: str) -> None:
+def reject_unknown_fields(fields: Fields, where: str, *names: str) -> None:
     """Record a problem for every field that is not in `names`."""
     known = {spelling for name in names for spelling in spellings(name)}
     for name in fields.names - known:
-        allowed = ", ".join(spellings(each)[-1] for each in names)
-        fields.note(f"{where}.{name[:64]}", f"unknown field; allowed: {allowed}")
+        allowed = ", ".join(spellings(allowed_name)[-1] for allowed_name in names)
+        fields.add_problem(f"{where}.{name[:64]}", f"unknown field; allowed: {allowed}")
 
 
 # Rules for parsing event types: each finds the function and builds the typed event.
@@ -324,7 +324,7 @@ MAX_PROBLEMS: Final = 100
 
 
 @dataclass(frozen=True)
-class Reading:
+class ParseContext:
     """An event during parsing: its envelope, its function (None only for notices) and its data."""
 
     meta: EventMeta
@@ -344,37 +344,37 @@ class Reading:
 
 @dataclass(frozen=True)
 class Rule:
-    """Rule for one event type: `identify` finds the function, `build` returns the typed event.
+    """The rule for one event type: `identify` finds the function, and `build` returns the typed event.
 
-    Both record problems in the fields and go on; the parser refuses an event with problems at the end.
+    Both record problems in the fields and continue. The parser then rejects an event that has problems.
     """
 
     identify: Callable[[EventMeta, Fields], FunctionId | None]
-    build: Callable[[Reading], Event]
+    build: Callable[[ParseContext], Event]
     any_data: bool = False
     """Whether the data may be any JSON value, not only an object."""
 
 
-def refusal(problems: list[str]) -> InvalidEvent:
+def validation_error(problems: list[str]) -> InvalidEvent:
     """Return the error for an event with these problems, at least one; it lists the first MAX_PROBLEMS."""
     unique = tuple(dict.fromkeys(problems))
     message = unique[0] if len(unique) == 1 else f"the event has {len(unique)} problems; see details"
     return InvalidEvent(message, details=unique[:MAX_PROBLEMS])
 
 
-# Finds the function that an event is about: in its data, or in its source and subject.
+# Finds the function that an event is about, in its data or in its source and subject.
 #
 # The legacy types have `third_party_id` and `parser_id` in their data. The newer types call them `namespace`
-# and `name`, and often have them in subject or source only. The data comes first, because senders of the
-# legacy types put the parser id alone into `subject`. An invalid id is refused, not cleaned up: two functions
-# could become one.
+# and `name`, and often have them only in subject or source. The data takes precedence, because senders of the
+# legacy types put only the parser ID into `subject`. An invalid ID is rejected rather than sanitized, because
+# two functions could otherwise collide.
 
 _NEWER_SOURCE: Final = re.compile(r"io\.knative\.lambda/[^/]+/([^/]+)/([^/]+)")
 _PARSER_SOURCE: Final = re.compile(r"network\.notifi\.parsers\.([^.]+)\.(.+)")
 _LEGACY_SOURCE: Final = re.compile(r"network\.notifi\.(.+)")
 
-OWNER: Final = "thirdpartyid"
-"""Extension attribute that says whose an event is, where its source does not."""
+TENANT_ATTRIBUTE: Final = "thirdpartyid"
+"""Extension attribute that names an event's tenant if its source does not."""
 LABEL: Final = r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
 """Pattern of the values of Kubernetes' labels."""
 NAME: Final = Syntax(
@@ -404,54 +404,54 @@ def from_ids(meta: EventMeta, fields: Fields) -> FunctionId:
 
 
 def from_name(meta: EventMeta, fields: Fields, field: str = "name") -> FunctionId:
-    """Read `namespace` and `name` of the newer types as third party and parser.
+    """Read `namespace` and `name` of the newer types as tenant and function.
 
-    `third_party_id` and `parser_id` take precedence. `name` may also be `third-party/parser`. Missing ids are
+    `third_party_id` and `parser_id` take precedence. `name` may also be `tenant/function`. Missing IDs are
     taken from subject or source. `field` is the key that holds the name.
     """
     name, namespace = fields.text(field, syntax=_PAIR), fields.text("namespace", syntax=NAME)
     if fields.has("third_party_id", "organization_id", "parser_id"):
         return from_ids(meta, fields)
-    third_party, parser = from_envelope(meta)
+    tenant, parser = from_envelope(meta)
     if name and "/" in name:
         namespace, _, name = name.partition("/")
     return FunctionId(
-        third_party_id=namespace or _missing(fields, "namespace", third_party, _NAMESPACE),
-        parser_id=name or _missing(fields, field, parser, _PARSER),
+        third_party_id=namespace or _fallback_value(fields, "namespace", tenant, _NAMESPACE),
+        parser_id=name or _fallback_value(fields, field, parser, _PARSER),
     )
 
 
-def _missing(fields: Fields, name: str, envelope: str | None, syntax: Syntax) -> str:
-    """Return the envelope's value for a missing field; an empty string if the field was there and refused."""
+def _fallback_value(fields: Fields, name: str, envelope: str | None, syntax: Syntax) -> str:
+    """Return the envelope's value for a missing field, or "" if the field was present but invalid."""
     return "" if fields.has(name) else Fields({name: envelope}, fields.problems).required(name, syntax=syntax)
 
 
 def if_named(meta: EventMeta, fields: Fields) -> FunctionId | None:
     """Return the function that a notice names in its data, or else in source and subject; None if none."""
-    third_party, parser = from_envelope(meta)
+    tenant, parser = from_envelope(meta)
     names = (
-        fields.text("third_party_id", "organization_id", syntax=NAME) or third_party or "",
+        fields.text("third_party_id", "organization_id", syntax=NAME) or tenant or "",
         fields.text("parser_id", syntax=NAME) or parser or "",
     )
     return FunctionId(*names) if all(map(NAME.accepts, names)) else None
 
 
-def third_party_of(attributes: Mapping[str, Any]) -> str:
-    """Return whose an event of any type is: its `thirdpartyid`, or what its source says; empty: nobody's."""
-    said, source = attributes.get(OWNER), str(attributes.get("source", ""))
-    if said:
-        return str(said)
-    found = _NEWER_SOURCE.fullmatch(source) or _PARSER_SOURCE.fullmatch(source)
-    found = found or _LEGACY_SOURCE.fullmatch(source)
-    return found[1] if found else ""
+def tenant_of(attributes: Mapping[str, Any]) -> str:
+    """Return an event's tenant from `thirdpartyid` or its source. Empty if it has none."""
+    explicit, source = attributes.get(TENANT_ATTRIBUTE), str(attributes.get("source", ""))
+    if explicit:
+        return str(explicit)
+    match = _NEWER_SOURCE.fullmatch(source) or _PARSER_SOURCE.fullmatch(source)
+    match = match or _LEGACY_SOURCE.fullmatch(source)
+    return match[1] if match else ""
 
 
 def from_envelope(meta: EventMeta) -> tuple[str | None, str | None]:
-    """Return third party and parser from source and subject, unchecked; None for an id that is not there."""
+    """Return the unvalidated tenant and function from source and subject. A missing ID is None."""
     subject = meta.subject
     if subject and subject.count("/") == 1:
-        third_party, _, parser = subject.partition("/")
-        return third_party, parser
+        tenant, _, parser = subject.partition("/")
+        return tenant, parser
     pair = _NEWER_SOURCE.fullmatch(meta.source) or _PARSER_SOURCE.fullmatch(meta.source)
     if pair:
         return pair[1], pair[2]

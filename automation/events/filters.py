@@ -1,6 +1,6 @@
-"""Filters of events in the dialects of CloudEvents' Subscriptions API, as Knative's Triggers have them. Pure.
+"""Event filters in the dialects of the CloudEvents Subscriptions API, as in Knative Triggers. Pure.
 
-An attribute that an event does not have never matches. The service and the local broker both filter by these.
+A missing attribute never matches. The control plane and the local broker both use these filters.
 """
 
 import functools
@@ -10,33 +10,33 @@ from typing import Any, Final, NamedTuple
 
 # CloudEvents SQL 1.0: expressions over an event's attributes.
 #
-# An expression is compiled once, into functions of the event. The specification has every expression return a
-# value, errors or not; here an error is an exception that has the value with it. As in the specification's
-# grammar `NOT` binds closer than comparisons: `NOT (a = b)` needs its parentheses.
+# An expression is compiled once into a function of the event. In the specification, every expression returns
+# a value even if it has errors. Here, an error is an exception that carries that value. As in the
+# specification's grammar, `NOT` binds tighter than comparisons, so `NOT (a = b)` needs its parentheses.
 
 Value = bool | int | str
 Attributes = Mapping[str, Any]
 Expression = Callable[[Attributes], Value]
-"""Returns the value for an event. Raises Failure."""
+"""Returns the value for an event. Raises EvaluationError."""
 
-MOST: Final = 2**31 - 1
+MAX_INTEGER: Final = 2**31 - 1
 """Largest integer."""
-_DEEPEST: Final = 100
-"""Parentheses and operators inside one another."""
+_MAX_DEPTH: Final = 100
+"""Maximum nesting of parentheses and operators."""
 
 
 class InvalidExpression(ValueError):
-    """The text is no expression, or names a function that there is not."""
+    """The text is not a valid expression, or names an unknown function."""
 
 
-class Failure(Exception):
+class EvaluationError(Exception):
     """The expression failed for this event: `kind` is the specification's name of the error."""
 
     def __init__(self, kind: str, value: Value) -> None:
         super().__init__(kind)
         self.kind = kind
         self.value = value
-        """What the expression returns all the same."""
+        """The value that the expression returns despite the error."""
 
 
 class _Token(NamedTuple):
@@ -53,211 +53,219 @@ _TOKENS: Final = re.compile(
     | (?P<sign>!=|<>|>=|<=|[-+*/%=<>(),])""",
     re.VERBOSE | re.DOTALL,
 )
-_WORDS: Final = frozenset({"AND", "OR", "XOR", "NOT", "LIKE", "IN", "EXISTS"})
-_TYPE_NAMES: Final[Mapping[type, Value]] = {bool: False, int: 0, str: ""}
-"""Types with their values where there is no other."""
+_KEYWORDS: Final = frozenset({"AND", "OR", "XOR", "NOT", "LIKE", "IN", "EXISTS"})
+_ZERO_VALUES: Final[Mapping[type, Value]] = {bool: False, int: 0, str: ""}
+"""The zero value of each type."""
 
 
-def compiled(text: str) -> Expression:
-    """Return the function of an expression. Raises InvalidExpression, which says where it is wrong."""
+def compile_expression(text: str) -> Expression:
+    """Compile an expression. Raises InvalidExpression with the position of the error."""
     parser = _Parser(text)
-    found = parser.expression(0)
-    if parser.here.kind != "end":
-        raise parser.wrong("an operator")
-    return found
+    expression = parser.expression(0)
+    if parser.current.kind != "end":
+        raise parser.syntax_error("an operator")
+    return expression
 
 
-def holds(expression: Expression, event: Attributes) -> bool:
+def evaluates_true(expression: Expression, event: Attributes) -> bool:
     """Return whether an event passes: the value is true, without any error."""
     try:
         return expression(event) is True
-    except Failure:
+    except EvaluationError:
         return False
 
 
-def _scan(text: str) -> list[_Token]:
-    tokens, at = [], 0
-    while at < len(text):
-        match = _TOKENS.match(text, at)
+def _tokenize(text: str) -> list[_Token]:
+    tokens, position = [], 0
+    while position < len(text):
+        match = _TOKENS.match(text, position)
         if match is None:
-            raise InvalidExpression(f"unexpected {text[at : at + 20]!r} at character {at + 1}")
+            raise InvalidExpression(
+                f"unexpected {text[position : position + 20]!r} at character {position + 1}"
+            )
         if kind := match.lastgroup:
-            said = match[0]
-            if kind == "name" and said.upper() in _WORDS:
-                kind, said = "sign", said.upper()
-            tokens.append(_Token(kind, said, at))
-        at = match.end()
-    return [*tokens, _Token("end", "", at)]
+            lexeme = match[0]
+            if kind == "name" and lexeme.upper() in _KEYWORDS:
+                kind, lexeme = "sign", lexeme.upper()
+            tokens.append(_Token(kind, lexeme, position))
+        position = match.end()
+    return [*tokens, _Token("end", "", position)]
 
 
 _LOGIC, _COMPARISON, _SUM, _PRODUCT, _TEST, _UNARY = 1, 2, 3, 4, 5, 6
-_POWERS: Final[Mapping[str, int]] = {
+_PRECEDENCE: Final[Mapping[str, int]] = {
     **dict.fromkeys(("AND", "OR", "XOR"), _LOGIC),
     **dict.fromkeys(("=", "!=", "<>", ">=", "<=", "<", ">"), _COMPARISON),
     **dict.fromkeys("+-", _SUM),
     **dict.fromkeys("*/%", _PRODUCT),
     **dict.fromkeys(("LIKE", "IN", "NOT"), _TEST),
 }
-"""How closely operators between two expressions bind; `NOT` stands there before LIKE and IN."""
+"""Precedence of the binary operators. `NOT` is the prefix of NOT LIKE and NOT IN."""
 
 
 class _Parser:
     def __init__(self, text: str) -> None:
-        self._tokens = _scan(text)
+        self._tokens = _tokenize(text)
         self._next = 0
         self._depth = 0
 
     @property
-    def here(self) -> _Token:
+    def current(self) -> _Token:
         return self._tokens[self._next]
 
-    def wrong(self, wanted: str) -> InvalidExpression:
-        found = repr(self.here.text) if self.here.text else "the end of the expression"
-        return InvalidExpression(f"expected {wanted} at character {self.here.at + 1}, found {found}")
+    def syntax_error(self, expected: str) -> InvalidExpression:
+        actual = repr(self.current.text) if self.current.text else "the end of the expression"
+        return InvalidExpression(f"expected {expected} at character {self.current.at + 1}, found {actual}")
 
-    def expression(self, least: int) -> Expression:
+    def expression(self, min_precedence: int) -> Expression:
         self._depth += 1
-        if self._depth > _DEEPEST:
+        if self._depth > _MAX_DEPTH:
             raise InvalidExpression("the expression is nested too deeply")
-        left = self._beginning()
-        while self.here.kind == "sign" and (power := _POWERS.get(self.here.text, 0)) and power >= least:
-            left = self._continued(left, self._taken().text, power)
+        left = self._parse_prefix()
+        while (
+            self.current.kind == "sign"
+            and (precedence := _PRECEDENCE.get(self.current.text, 0))
+            and precedence >= min_precedence
+        ):
+            left = self._parse_infix(left, self._consume().text, precedence)
         self._depth -= 1
         return left
 
-    def _taken(self, *texts: str) -> _Token:
-        token = self.here
+    def _consume(self, *texts: str) -> _Token:
+        token = self.current
         if texts and (token.kind != "sign" or token.text not in texts):
-            raise self.wrong(" or ".join(texts))
+            raise self.syntax_error(" or ".join(texts))
         self._next += 1
         return token
 
-    def _is(self, text: str) -> bool:
-        return self.here.kind == "sign" and self.here.text == text
+    def _at_sign(self, text: str) -> bool:
+        return self.current.kind == "sign" and self.current.text == text
 
-    def _beginning(self) -> Expression:
-        token = self.here
+    def _parse_prefix(self) -> Expression:
+        token = self.current
         if token.kind == "sign" and token.text in ("NOT", "-"):
-            self._taken()
+            self._consume()
             operand = self.expression(_UNARY)
             if token.text == "-":
-                return _applied(lambda value: _within(-value), (int,), 0, operand)
-            return _applied(lambda value: not value, (bool,), False, operand)
-        if self._is("("):
-            self._taken()
+                return _apply(lambda value: _check_int32(-value), (int,), 0, operand)
+            return _apply(lambda value: not value, (bool,), False, operand)
+        if self._at_sign("("):
+            self._consume()
             inner = self.expression(0)
-            self._taken(")")
+            self._consume(")")
             return inner
-        if self._is("EXISTS"):
-            self._taken()
-            name = self._attribute()
+        if self._at_sign("EXISTS"):
+            self._consume()
+            name = self._parse_attribute()
             return lambda event: event.get(name) is not None
         if token.kind == "name":
-            return self._named()
+            return self._parse_name()
         if token.kind not in ("integer", "text"):
-            raise self.wrong("a value")
-        self._taken()
-        value: Value = int(token.text) if token.kind == "integer" else _unquoted(token.text)
-        if isinstance(value, int) and value > MOST + 1:
+            raise self.syntax_error("a value")
+        self._consume()
+        value: Value = int(token.text) if token.kind == "integer" else _unquote(token.text)
+        if isinstance(value, int) and value > MAX_INTEGER + 1:
             raise InvalidExpression(f"{token.text} is too large for a 32-bit integer")
         return lambda _: value
 
-    def _named(self) -> Expression:
-        """Read true, false, an attribute, or the call of a function."""
-        name = self.here.text
+    def _parse_name(self) -> Expression:
+        """Parse true, false, an attribute or a function call."""
+        name = self.current.text
         if self._tokens[self._next + 1][:2] == ("sign", "("):
-            return self._call()
+            return self._parse_call()
         if name.upper() in ("TRUE", "FALSE"):
-            self._taken()
+            self._consume()
             return lambda _: name.upper() == "TRUE"
-        attribute = self._attribute()
+        attribute = self._parse_attribute()
 
         def value(event: Attributes) -> Value:
-            found = event.get(attribute)
-            if found is None:
-                raise Failure("missingAttribute", False)
-            return found if isinstance(found, bool | int) else str(found)
+            raw = event.get(attribute)
+            if raw is None:
+                raise EvaluationError("missingAttribute", False)
+            return raw if isinstance(raw, bool | int) else str(raw)
 
         return value
 
-    def _attribute(self) -> str:
-        token = self.here
+    def _parse_attribute(self) -> str:
+        token = self.current
         if token.kind not in ("name", "integer") or "_" in token.text:
-            raise self.wrong("an attribute name")
-        self._taken()
+            raise self.syntax_error("an attribute name")
+        self._consume()
         return token.text.lower()
 
-    def _call(self) -> Expression:
-        name = self._taken().text.upper()
-        arguments = self._list(may_be_empty=True)
+    def _parse_call(self) -> Expression:
+        name = self._consume().text.upper()
+        arguments = self._parse_list(may_be_empty=True)
         for function in _FUNCTIONS.get(name, ()):
             types = function.types
             if function.repeats_last and len(arguments) >= len(types) - 1:
                 types = (*types[:-1], *[types[-1]] * (len(arguments) - len(types) + 1))
             if len(types) == len(arguments):
-                return _applied(function.run, types, function.zero, *arguments, explicit=True)
-        there = f"; available functions: {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
-        raise InvalidExpression(f"unknown function {name} with {len(arguments)} argument(s){there}")
+                return _apply(function.run, types, function.zero, *arguments, explicit=True)
+        hint = f"; available functions: {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
+        raise InvalidExpression(f"unknown function {name} with {len(arguments)} argument(s){hint}")
 
-    def _list(self, *, may_be_empty: bool) -> list[Expression]:
-        self._taken("(")
-        found = [] if may_be_empty and self._is(")") else [self.expression(0)]
-        while found and self._is(","):
-            self._taken()
-            found.append(self.expression(0))
-        self._taken(")")
-        return found
+    def _parse_list(self, *, may_be_empty: bool) -> list[Expression]:
+        self._consume("(")
+        items = [] if may_be_empty and self._at_sign(")") else [self.expression(0)]
+        while items and self._at_sign(","):
+            self._consume()
+            items.append(self.expression(0))
+        self._consume(")")
+        return items
 
-    def _continued(self, left: Expression, sign: str, power: int) -> Expression:
+    def _parse_infix(self, left: Expression, sign: str, precedence: int) -> Expression:
         if sign == "NOT":
-            test = self._continued(left, self._taken("LIKE", "IN").text, power)
-            return _applied(lambda value: not value, (bool,), False, test)
+            test = self._parse_infix(left, self._consume("LIKE", "IN").text, precedence)
+            return _apply(lambda value: not value, (bool,), False, test)
         if sign == "LIKE":
-            if self.here.kind != "text":
-                raise self.wrong("a quoted string")
-            pattern = _pattern(_unquoted(self._taken().text))
-            return _applied(lambda text: pattern.fullmatch(text) is not None, (str,), False, left)
+            if self.current.kind != "text":
+                raise self.syntax_error("a quoted string")
+            pattern = _like_pattern(_unquote(self._consume().text))
+            return _apply(lambda text: pattern.fullmatch(text) is not None, (str,), False, left)
         if sign == "IN":
-            return _in(left, self._list(may_be_empty=False))
-        # Operators of logic join what is right of them first, as the grammar has it.
-        right = self.expression(power if power == _LOGIC else power + 1)
-        if power == _LOGIC:
+            return _in(left, self._parse_list(may_be_empty=False))
+        # Logical operators are right-associative, as in the grammar.
+        right = self.expression(precedence if precedence == _LOGIC else precedence + 1)
+        if precedence == _LOGIC:
             return _logic(sign, left, right)
-        if power == _COMPARISON:
+        if precedence == _COMPARISON:
             return _comparison(sign, left, right)
-        return _applied(_ARITHMETIC[sign], (int, int), 0, left, right)
+        return _apply(_ARITHMETIC[sign], (int, int), 0, left, right)
 
 
-def _applied(
+def _apply(
     run: Callable[..., Value],
     types: tuple[type, ...],
     zero: Value,
     *operands: Expression,
     explicit: bool = False,
 ) -> Expression:
-    """Return the expression that casts its operands and passes them on; `zero` is its value after an error.
+    """Return an expression that casts its operands and calls `run`. `zero` is its value on error.
 
-    `explicit` is for functions, which also make truth values of integers.
+    `explicit` is for functions, which also cast integers to booleans.
     """
 
     def value(event: Attributes) -> Value:
         try:
-            found = [operand(event) for operand in operands]
-        except Failure as failure:
-            raise Failure(failure.kind, zero) from None
+            values = [operand(event) for operand in operands]
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, zero) from None
         try:
-            given = [cast(each, kind, explicit=explicit) for each, kind in zip(found, types, strict=True)]
-        except Failure as failure:
+            arguments = [
+                cast(argument, kind, explicit=explicit) for argument, kind in zip(values, types, strict=True)
+            ]
+        except EvaluationError as failure:
             if explicit or types != (bool,):
-                raise Failure(failure.kind, zero) from None
-            raise Failure(failure.kind, run(False)) from None
-        return run(*given)
+                raise EvaluationError(failure.kind, zero) from None
+            raise EvaluationError(failure.kind, run(False)) from None
+        return run(*arguments)
 
     return value
 
 
 def cast(value: Value, kind: type, *, explicit: bool = False) -> Value:
-    """Return a value as another type; `object` is any. Raises Failure."""
+    """Cast a value to a type, where `object` means any. Raises EvaluationError."""
     if kind is object or type(value) is kind:
         return value
     if kind is str:
@@ -266,17 +274,17 @@ def cast(value: Value, kind: type, *, explicit: bool = False) -> Value:
         if isinstance(value, bool):
             return int(value)
         if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,10}", value, re.ASCII):
-            return _within(int(value))
+            return _check_int32(int(value))
     elif isinstance(value, str) and value.lower() in ("true", "false"):
         return value.lower() == "true"
     elif isinstance(value, int) and explicit:
         return value != 0
-    raise Failure("cast", _TYPE_NAMES[kind])
+    raise EvaluationError("cast", _ZERO_VALUES[kind])
 
 
-def _within(number: int) -> int:
-    if not -MOST - 1 <= number <= MOST:
-        raise Failure("math", 0)
+def _check_int32(number: int) -> int:
+    if not -MAX_INTEGER - 1 <= number <= MAX_INTEGER:
+        raise EvaluationError("math", 0)
     return number
 
 
@@ -287,14 +295,14 @@ def _logic(sign: str, left: Expression, right: Expression) -> Expression:
             if (sign, first) in (("AND", False), ("OR", True)):
                 return first
             second = cast(right(event), bool)
-        except Failure as failure:
-            raise Failure(failure.kind, False) from None
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, False) from None
         return first != second if sign == "XOR" else second
 
     return value
 
 
-_COMPARED: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
+_COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "=": lambda x, y: x == y,
     "!=": lambda x, y: x != y,
     "<>": lambda x, y: x != y,
@@ -306,62 +314,64 @@ _COMPARED: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 
 
 def _comparison(sign: str, left: Expression, right: Expression) -> Expression:
-    compare, is_equality = _COMPARED[sign], sign in ("=", "!=", "<>")
+    compare, is_equality = _COMPARISONS[sign], sign in ("=", "!=", "<>")
 
     def value(event: Attributes) -> Value:
         try:
             first, second = left(event), right(event)
             kind = type(second) if is_equality else int
             return compare(cast(first, kind), cast(second, kind))
-        except Failure as failure:
-            raise Failure(failure.kind, False) from None
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, False) from None
 
     return value
 
 
-def _in(left: Expression, among: list[Expression]) -> Expression:
+def _in(left: Expression, candidates: list[Expression]) -> Expression:
     def value(event: Attributes) -> Value:
         try:
-            wanted = left(event)
-            return any(cast(each(event), type(wanted)) == wanted for each in among)
-        except Failure as failure:
-            raise Failure(failure.kind, False) from None
+            needle = left(event)
+            return any(cast(candidate(event), type(needle)) == needle for candidate in candidates)
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, False) from None
 
     return value
 
 
-def _divided(x: int, y: int) -> int:
+def _divide(x: int, y: int) -> int:
     if y == 0:
-        raise Failure("math", 0)
-    return _within(abs(x) // abs(y) * (1 if (x < 0) == (y < 0) else -1))
+        raise EvaluationError("math", 0)
+    return _check_int32(abs(x) // abs(y) * (1 if (x < 0) == (y < 0) else -1))
 
 
 _ARITHMETIC: Final[Mapping[str, Callable[[Any, Any], Value]]] = {
-    "+": lambda x, y: _within(x + y),
-    "-": lambda x, y: _within(x - y),
-    "*": lambda x, y: _within(x * y),
-    "/": _divided,
-    "%": lambda x, y: x - _divided(x, y) * y,
+    "+": lambda x, y: _check_int32(x + y),
+    "-": lambda x, y: _check_int32(x - y),
+    "*": lambda x, y: _check_int32(x * y),
+    "/": _divide,
+    "%": lambda x, y: x - _divide(x, y) * y,
 }
 
 
-def _pattern(text: str) -> re.Pattern[str]:
-    """Return the pattern of LIKE. What is between two `%` is tried once, so that no text takes long."""
+def _like_pattern(text: str) -> re.Pattern[str]:
+    """Compile a LIKE pattern. Atomic groups prevent backtracking between two `%` wildcards."""
     pieces = re.findall(r"\\[%_]|%+|_|[^%_\\]+|\\", text)
-    found = [""]
+    segments = [""]
     for piece in pieces:
         if piece[0] == "%":
-            found.append("")
+            segments.append("")
         else:
-            found[-1] += "." if piece == "_" else re.escape(piece[-1] if piece in (r"\%", r"\_") else piece)
-    first, *others = found
+            segments[-1] += (
+                "." if piece == "_" else re.escape(piece[-1] if piece in (r"\%", r"\_") else piece)
+            )
+    first, *others = segments
     if not others:
         return re.compile(first, re.DOTALL)
     *middle, last = others
-    return re.compile(first + "".join(f"(?>.*?{each})" for each in middle) + f".*{last}", re.DOTALL)
+    return re.compile(first + "".join(f"(?>.*?{segment})" for segment in middle) + f".*{last}", re.DOTALL)
 
 
-def _unquoted(text: str) -> str:
+def _unquote(text: str) -> str:
     return text[1:-1].replace(f"\\{text[0]}", text[0])
 
 
@@ -370,43 +380,43 @@ class _Function(NamedTuple):
     zero: Value
     run: Callable[..., Value]
     repeats_last: bool = False
-    """Whether the last argument may be there any number of times."""
+    """Whether the last argument may be repeated any number of times."""
 
 
 def _absolute(number: int) -> int:
-    if -number > MOST:
-        raise Failure("math", MOST)
+    if -number > MAX_INTEGER:
+        raise EvaluationError("math", MAX_INTEGER)
     return abs(number)
 
 
 def _left(text: str, length: int) -> str:
     if length < 0:
-        raise Failure("functionEvaluation", text)
+        raise EvaluationError("functionEvaluation", text)
     return text[:length]
 
 
 def _right(text: str, length: int) -> str:
     if length < 0:
-        raise Failure("functionEvaluation", text)
+        raise EvaluationError("functionEvaluation", text)
     return text[-length:] if length else ""
 
 
-def _substring(text: str, begin: int, length: int = MOST) -> str:
-    """Return a part; the first character is 1, the last one -1, and there is nothing at 0."""
+def _substring(text: str, begin: int, length: int = MAX_INTEGER) -> str:
+    """Return a substring. The first character is 1 and the last is -1. Position 0 is empty."""
     if length < 0 or abs(begin) > len(text):
-        raise Failure("functionEvaluation", "")
+        raise EvaluationError("functionEvaluation", "")
     if begin == 0:
         return ""
-    at = begin - 1 if begin > 0 else len(text) + begin
-    return text[at : at + length]
+    start = begin - 1 if begin > 0 else len(text) + begin
+    return text[start : start + length]
 
 
 _FUNCTIONS: Final[Mapping[str, tuple[_Function, ...]]] = {
     "INT": (_Function((int,), 0, lambda value: value),),
     "BOOL": (_Function((bool,), False, lambda value: value),),
     "STRING": (_Function((str,), "", lambda value: value),),
-    "IS_INT": (_Function((object,), False, lambda value: _casts(value, int)),),
-    "IS_BOOL": (_Function((object,), False, lambda value: _casts(value, bool)),),
+    "IS_INT": (_Function((object,), False, lambda value: _can_cast(value, int)),),
+    "IS_BOOL": (_Function((object,), False, lambda value: _can_cast(value, bool)),),
     "ABS": (_Function((int,), 0, _absolute),),
     "LENGTH": (_Function((str,), 0, len),),
     "CONCAT": (_Function((str,), "", lambda *texts: "".join(texts), repeats_last=True),),
@@ -420,10 +430,10 @@ _FUNCTIONS: Final[Mapping[str, tuple[_Function, ...]]] = {
 }
 
 
-def _casts(value: Value, kind: type) -> bool:
+def _can_cast(value: Value, kind: type) -> bool:
     try:
         cast(value, kind, explicit=True)
-    except Failure:
+    except EvaluationError:
         return False
     return True
 
@@ -433,74 +443,76 @@ def _casts(value: Value, kind: type) -> bool:
 Filter = Callable[[Attributes], bool]
 
 _SQL: Final = ("cesql", "sql")
-"""As Knative calls it, and as the Subscriptions API does."""
-_MANY: Final = ("all", "any")
-_PLAIN: Final[Mapping[str, Callable[[str, str], bool]]] = {
+"""The dialect's name in Knative, and in the Subscriptions API."""
+_COMBINATORS: Final = ("all", "any")
+_STRING_MATCHERS: Final[Mapping[str, Callable[[str, str], bool]]] = {
     "exact": str.__eq__,
     "prefix": str.startswith,
     "suffix": str.endswith,
 }
-DIALECTS: Final = (*_PLAIN, *_MANY, "not", *_SQL)
+DIALECTS: Final = (*_STRING_MATCHERS, *_COMBINATORS, "not", *_SQL)
 
 
 class InvalidFilter(ValueError):
-    """The text says where a filter is wrong, and what is allowed."""
+    """The message says where a filter is invalid and what is allowed."""
 
 
-def dialect(given: Any) -> Filter:
+def parse_filter(spec: Any) -> Filter:
     """Return the filter of an expression of the Subscriptions API. Raises InvalidFilter."""
-    if not isinstance(given, Mapping) or len(given) != 1:
+    if not isinstance(spec, Mapping) or len(spec) != 1:
         raise InvalidFilter(f"a filter must be an object with one of the keys {', '.join(DIALECTS)}")
-    ((name, inner),) = given.items()
-    if name in _PLAIN:
-        return _plain(name, inner)
-    if name in _MANY:
+    ((name, inner),) = spec.items()
+    if name in _STRING_MATCHERS:
+        return _string_filter(name, inner)
+    if name in _COMBINATORS:
         if not isinstance(inner, list) or not inner:
             raise InvalidFilter(f"{name} must be a list of filters")
-        parts = [dialect(each) for each in inner]
-        return all_of(parts) if name == "all" else lambda event: any(part(event) for part in parts)
+        filters = [parse_filter(item) for item in inner]
+        return all_of(filters) if name == "all" else lambda event: any(part(event) for part in filters)
     if name == "not":
-        part = dialect(inner)
+        part = parse_filter(inner)
         return lambda event: not part(event)
     if name in _SQL:
-        return _sql(name, inner)
+        return _sql_filter(name, inner)
     raise InvalidFilter(f"unknown filter {str(name)[:40]}; allowed: {', '.join(DIALECTS)}")
 
 
-def _plain(name: str, wanted: Any) -> Filter:
-    if not isinstance(wanted, Mapping) or not wanted:
+def _string_filter(name: str, values: Any) -> Filter:
+    if not isinstance(values, Mapping) or not values:
         raise InvalidFilter(f"{name} must map attributes to values, such as {name}: {{type: order.paid}}")
-    for attribute, value in wanted.items():
+    for attribute, value in values.items():
         if not _is_attribute(attribute):
             raise InvalidFilter(
                 f"{name}: {str(attribute)[:40]!r} is not a valid attribute name; allowed: a-z and 0-9"
             )
         if not isinstance(value, str) or not value:
             raise InvalidFilter(f"{name}.{attribute} must be a non-empty string")
-    return all_of([_compared(attribute, _PLAIN[name], value) for attribute, value in wanted.items()])
+    return all_of(
+        [_attribute_filter(attribute, _STRING_MATCHERS[name], value) for attribute, value in values.items()]
+    )
 
 
-def _compared(attribute: str, compare: Callable[[str, str], bool], value: str) -> Filter:
-    return lambda event: attribute in event and compare(_text(event[attribute]), value)
+def _attribute_filter(attribute: str, compare: Callable[[str, str], bool], value: str) -> Filter:
+    return lambda event: attribute in event and compare(_to_string(event[attribute]), value)
 
 
-def _sql(name: str, text: Any) -> Filter:
+def _sql_filter(name: str, text: Any) -> Filter:
     if not isinstance(text, str):
         raise InvalidFilter(f"{name} must be a string with a CloudEvents SQL expression")
     try:
-        return functools.partial(holds, compiled(text))
+        return functools.partial(evaluates_true, compile_expression(text))
     except InvalidExpression as error:
         raise InvalidFilter(f"{name}: {error}") from error
 
 
-def all_of(parts: list[Filter]) -> Filter:
+def all_of(filters: list[Filter]) -> Filter:
     """Return the filter of events that match each of these."""
-    if len(parts) == 1:
-        return parts[0]
+    if len(filters) == 1:
+        return filters[0]
 
     def matches(event: Attributes) -> bool:
-        for part in parts:  # noqa: SIM110 - `all` takes several times as long, for each filter and event
-            if not part(event):
+        for event_filter in filters:  # noqa: SIM110 - `all` takes several times as long, for each filter and event
+            if not event_filter(event):
                 return False
         return True
 
@@ -511,5 +523,5 @@ def _is_attribute(name: Any) -> bool:
     return isinstance(name, str) and name.isascii() and name.isalnum() and name == name.lower()
 
 
-def _text(value: Any) -> str:
+def _to_string(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)

@@ -1,7 +1,7 @@
-"""CloudEvents 1.0 in HTTP: the media types, and attributes as headers. Pure.
+"""The CloudEvents 1.0 HTTP binding: media types, and attributes as headers. Pure.
 
-Who reads an event decides what it may be: the service takes JSON only, a broker any data, and the sink of
-dead letters even what is invalid.
+Each receiver decides which events it accepts. The control plane accepts only JSON, a broker accepts any data,
+and the dead-letter sink accepts even invalid events.
 """
 
 from typing import Final

@@ -1,4 +1,4 @@
-"""Events as the automation knows them, and replies to them."""
+"""The typed events of the control plane, and its replies to them."""
 
 import datetime
 import enum
@@ -9,7 +9,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self
 
-from automation.events.configuration import EVERYTHING, PLAIN, Configuration, JobChanges, JobLimits, Layers
+from automation.events.configuration import (
+    ALL_FIELDS,
+    EMPTY_CONFIGURATION,
+    Configuration,
+    JobChanges,
+    JobLimits,
+    Layers,
+)
 from automation.events.scan_policy import Scan
 from components import naming
 from components.manifests.metadata import THIRD_PARTY
@@ -22,11 +29,10 @@ class JsonText(bytes):
     """A JSON value as text, in ASCII."""
 
 
-NOTHING: Final = JsonText(b"[]")
-"""An empty list."""
+EMPTY_LIST: Final = JsonText(b"[]")
 
 
-def text_of(value: Any) -> JsonText:
+def to_json_text(value: Any) -> JsonText:
     """Return a value as compact text."""
     return JsonText(json.dumps(value, separators=(",", ":")).encode())
 
@@ -34,7 +40,7 @@ def text_of(value: Any) -> JsonText:
 def encode(document: Mapping[str, Any]) -> JsonText:
     """Return an object as compact text; members that are JsonText are inserted unchanged."""
     members = (
-        text_of(name) + b":" + (value if isinstance(value, JsonText) else text_of(value))
+        to_json_text(name) + b":" + (value if isinstance(value, JsonText) else to_json_text(value))
         for name, value in document.items()
     )
     return JsonText(b"{" + b",".join(members) + b"}")
@@ -47,12 +53,15 @@ def encode(document: Mapping[str, Any]) -> JsonText:
 # camelCase.
 
 _ID_LABELS: Final = (THIRD_PARTY, "build.notifi.network/parser-id")
-IDENTIFIED: Final = ",".join(_ID_LABELS)
-"""Selects the Kubernetes objects that have a function's ids: others may have a function's other labels."""
+HAS_FUNCTION_LABELS: Final = ",".join(_ID_LABELS)
+"""Selects the Kubernetes objects that have both function ID labels.
+
+Unrelated objects may have a function's other labels.
+"""
 
 
 class Priority(enum.StrEnum):
-    """Priority of a build as its sender sets it, contract section 1.3."""
+    """The priority of a build, which its sender sets."""
 
     LOW = "low"
     NORMAL = "normal"
@@ -62,10 +71,10 @@ class Priority(enum.StrEnum):
 
 @dataclass(frozen=True, order=True)
 class FunctionId:
-    """Identifies a function: a parser of a third party.
+    """Identifies a function by its tenant (`third_party_id`) and its name (`parser_id`).
 
-    Both ids are valid Kubernetes label values: 1 to 63 letters, digits, `.`, `-` and `_`, a letter or digit
-    at both ends. They may not contain `..`, because they become parts of storage keys.
+    Both IDs are valid Kubernetes label values: 1 to 63 letters, digits, `.`, `-` and `_`, with a letter or
+    digit at both ends. They may not contain `..`, because they become parts of storage keys.
     """
 
     third_party_id: str
@@ -75,7 +84,7 @@ class FunctionId:
         return f"{self.third_party_id}/{self.parser_id}"
 
     @classmethod
-    def labelled(cls, manifest: Mapping[str, Any]) -> Self:
+    def from_labels(cls, manifest: Mapping[str, Any]) -> Self:
         """Return the function of a Kubernetes object, by the object's labels."""
         labels = manifest["metadata"]["labels"]
         return cls(*(labels[name] for name in _ID_LABELS))
@@ -92,7 +101,7 @@ class FunctionId:
 
     @property
     def selector(self) -> str:
-        """Selects the function's Kubernetes objects by the labels that `labelled` reads."""
+        """The label selector for the function's Kubernetes objects."""
         return ",".join(map("{}={}".format, _ID_LABELS, (self.third_party_id, self.parser_id)))
 
 
@@ -103,15 +112,15 @@ class Batch:
     """
 
     def __init__(self) -> None:
-        self._held: dict[FunctionId, int] = {}
+        self._blocked_from: dict[FunctionId, int] = {}
 
-    def hold(self, function: FunctionId, position: int = 0) -> None:
-        """Reject the function's events from this position on, unless they have begun."""
-        self._held[function] = min(position, self._held.get(function, position))
+    def block(self, function: FunctionId, position: int = 0) -> None:
+        """Reject the function's events from this position on, unless they have started."""
+        self._blocked_from[function] = min(position, self._blocked_from.get(function, position))
 
-    def holds(self, function: FunctionId, position: int = 0) -> bool:
+    def is_blocked(self, function: FunctionId, position: int = 0) -> bool:
         """Return whether the function's event at this position must be sent again."""
-        return function in self._held and position >= self._held[function]
+        return function in self._blocked_from and position >= self._blocked_from[function]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -125,7 +134,7 @@ class Sender:
     deploys: bool = True
     """Whether the token may change functions; of an event's sender, whether it may send that event."""
     operates: bool = True
-    """Whether the token may repeat and cancel what others have asked for."""
+    """Whether the token may retry and cancel what others have requested."""
     approves: bool = False
     """Whether the token may approve plans that wait for approval."""
 
@@ -162,7 +171,7 @@ class EventMeta:
     dry_run: bool = False
     """Return the plan of the changes without making them."""
     plan_id: str | None = None
-    """Carry out the event only if its changes match this plan; None: always."""
+    """Process the event only if its changes match this plan. None means always."""
     batch: Batch | None = field(default=None, compare=False, repr=False)
     """Events sent in the same request; None: sent alone."""
     position: int = field(default=0, compare=False, repr=False)
@@ -176,9 +185,9 @@ class EventMeta:
 
     @property
     def user(self) -> str:
-        """Name of the sender's token, else the event's source, marked as one that nobody proved.
+        """The name of the sender's token, or else the event's source marked as unverified.
 
-        No token's name has a space or a colon.
+        Token names contain no space or colon, so the two cannot collide.
         """
         return (self.sender and self.sender.name) or f"unverified source: {self.source}"
 
@@ -191,7 +200,7 @@ class BuildStart:
     function: FunctionId
     source_bucket: str | None = None
     source_prefix: str | None = None
-    """Key prefix of a folder, or the key of one object; None: the contract's default for the parser."""
+    """Key prefix of a folder, or the key of one object. None means the function's default location."""
     language: str | None = None
     runtime: str | None = None
     build_id: str | None = None
@@ -202,16 +211,16 @@ class BuildStart:
     force: bool = False
     """Build even if an image of equal content exists."""
     priority: str = Priority.NORMAL
-    """One of Priority; decides the place in the build queue."""
+    """One of Priority. It determines the position in the build queue."""
     retry: bool = False
     """Repeat the last build, with its code location, language and runtime."""
     revision: int = 0
-    """Revision that is built again as it was, as its image is gone; 0: none. Senders cannot ask for it."""
+    """The revision to rebuild because its image is missing, or 0. Senders cannot set it."""
     reason: str = ""
 
     @classmethod
-    def again(cls, meta: EventMeta, function: FunctionId, revision: int, reason: str) -> Self:
-        """Return the event that builds a revision again; 0: the latest build."""
+    def rebuild(cls, meta: EventMeta, function: FunctionId, revision: int, reason: str) -> Self:
+        """Return the event that rebuilds a revision. Revision 0 means the latest build."""
         return cls(meta=meta, function=function, retry=True, force=True, revision=revision, reason=reason)
 
     @property
@@ -222,7 +231,7 @@ class BuildStart:
 
 @dataclass(frozen=True, kw_only=True)
 class BuildComplete:
-    """A build succeeded. Fields beyond the contract's four come from our own monitor."""
+    """A build succeeded. The optional fields come from the platform's build monitor."""
 
     meta: EventMeta
     function: FunctionId
@@ -320,15 +329,15 @@ class FunctionDeploy:
     runtime: str | None = None
     handler: str | None = None
     """Handler that the wrapper calls; empty: detected in the code; None: unchanged."""
-    configuration: Configuration = PLAIN
-    said: frozenset[str] = EVERYTHING
+    configuration: Configuration = EMPTY_CONFIGURATION
+    said: frozenset[str] = ALL_FIELDS
     """Names of the configuration fields that the event sets; the others stay unchanged."""
     layers: Layers | None = None
-    """Where the settings come from, which then decides what stays; None: not told."""
+    """Where the settings come from, which determines what is retained. None if not given."""
     canary: tuple[int, ...] = ()
     """Shares of the traffic for the new revision alone, in percent; empty: as configured."""
     tries: bool = False
-    """Whether what is new is tried on past calls, and waits unless all of them are answered the same."""
+    """Whether to run a replay test, and block the rollout unless all responses match."""
     jobs: JobLimits | None = None
     """Limits of runs as Jobs; None: none are allowed."""
     keeps_jobs: bool = False
@@ -358,18 +367,18 @@ class FunctionPromote:
     function: FunctionId
     percent: int = 100
     trial: str = ""
-    """Id of a trial whose deployment is rolled out instead, whatever the trial says; empty: none."""
+    """ID of a replay test whose deployment is promoted regardless of its result, or empty."""
     reason: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Execution:
+class SchedulerResult:
     """Result of a function's run, to report to the scheduler."""
 
     context_id: str
     """Scheduler context of the run."""
     succeeded: bool
-    entries: JsonText = NOTHING
+    entries: JsonText = EMPTY_LIST
     """List that the function returned."""
     error: str = ""
 
@@ -382,7 +391,7 @@ class Notice:
     kind: str
     """`job.start`, `parser.start`, `parser.complete` or `parser.failed`."""
     function: FunctionId | None = None
-    execution: Execution | None = None
+    execution: SchedulerResult | None = None
     """Result from a response event, to report to the scheduler; None: no report is wanted."""
 
 
@@ -393,13 +402,13 @@ class Invocation:
     meta: EventMeta
     function: FunctionId
     waits: bool
-    """Whether the sender waits for the function's response; if not, the call is queued."""
+    """Whether the sender waits for the response. If not, the invocation is queued."""
     payload: JsonText | None
     """Input of the handler."""
     is_bytes: bool = False
-    """Whether the payload is a text with bytes in base64, which the handler gets decoded."""
+    """Whether the payload is a base64 string of bytes, which the handler receives decoded."""
     invocation_id: str
-    """Id of the call, included in the response."""
+    """ID of the invocation, included in the response."""
     correlation_id: str
     """Correlation id from the data, else from the envelope."""
     metadata: Mapping[str, Any] = field(default_factory=dict)
@@ -420,8 +429,8 @@ class JobStart:
 
 
 @dataclass(frozen=True, kw_only=True)
-class ForeignEvent:
-    """An event that is not the platform's: it goes into the Broker, for functions that take it."""
+class CustomEvent:
+    """An event of a type that the platform does not define. It is published for its subscribers."""
 
     meta: EventMeta
     attributes: Mapping[str, Any]
@@ -447,11 +456,11 @@ FunctionEvent = (
 )
 """Events that may change a function."""
 
-Event = FunctionEvent | Invocation | JobStart | Notice | ForeignEvent
+Event = FunctionEvent | Invocation | JobStart | Notice | CustomEvent
 
 
 @dataclass(frozen=True, kw_only=True)
-class FunctionAnswer:
+class ResponseEvent:
     """Response of a function, passed on unchanged: an event in binary mode."""
 
     status: int
@@ -463,7 +472,7 @@ class FunctionAnswer:
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """Reply to one event: the contract's `status`, a sentence, and further JSON fields of the body."""
+    """The reply to one event: a `status`, a message, and further JSON fields of the body."""
 
     status: str
     message: str
@@ -473,17 +482,17 @@ class Reply:
     decided: bool = True
     """Whether the event took effect; repeated and outdated events do not."""
     repeated: bool = False
-    """Whether the event was handled before, or is answered as a copy of one that was in progress."""
-    answer: FunctionAnswer | None = None
+    """Whether the event is a duplicate of one that was handled or is in progress."""
+    answer: ResponseEvent | None = None
     """Response of a function whose sender waits; it replaces all other fields."""
     public: str = ""
-    """The message for senders who may not read what the platform knows; empty: the same one."""
+    """The message for senders without read permission. Empty means the same as `message`."""
 
     def with_notes(self, notes: Sequence[str]) -> Self:
-        """Return the reply with more that people should know of the change."""
-        known = self.fields.get("notes", ())
-        assert isinstance(known, Sequence)
-        return replace(self, fields={**self.fields, "notes": [*known, *notes]}) if notes else self
+        """Return the reply with additional notes for the user."""
+        existing = self.fields.get("notes", ())
+        assert isinstance(existing, Sequence)
+        return replace(self, fields={**self.fields, "notes": [*existing, *notes]}) if notes else self
 
 
 # Outbox events: recorded together with the change that they report, and sent afterwards.
@@ -521,7 +530,7 @@ class OutboxEvent:
     tracestate: str = ""
 
 
-def identity(function: str, cause_source: str, cause_id: str, type: str) -> str:
+def derive_event_id(function: str, cause_source: str, cause_id: str, type: str) -> str:
     """Return the event's id. One cause leads to at most one event of a type in a function."""
     return str(uuid.uuid5(_NAMESPACE, "\n".join((function, cause_source, cause_id, type))))
 
@@ -532,6 +541,6 @@ CORRELATED: Final = "correlated/"
 
 
 def correlated_folder(correlation_id: str) -> str:
-    """Return the folder's key below that of all builds or runs. Any text makes a short one."""
+    """Return the folder's key, relative to that of all builds or runs. Its length is fixed."""
     digest = hashlib.sha256(correlation_id.encode("utf-8", "surrogatepass")).hexdigest()[:32]
     return f"{CORRELATED}{digest}/"

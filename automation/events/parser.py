@@ -1,8 +1,8 @@
-"""Turns CloudEvent attributes and data into a typed event; holds the table of accepted types.
+"""Parses CloudEvent attributes and data into a typed event, using the table of accepted types.
 
-Pure, standard library only. The service calls `parse` with the attributes of a CloudEvent and its decoded
-JSON. Legacy and newer type names lead to the same events. Any other type is refused, never ignored: a sender
-that gets a 2xx expects the platform to act.
+Pure, standard library only. The control plane calls `parse` with a CloudEvent's attributes and its decoded
+JSON. Legacy and newer type names produce the same events. Any other type is rejected, never ignored, because
+a sender that gets a 2xx expects the platform to act.
 """
 
 import base64
@@ -16,37 +16,37 @@ from automation.events import field_readers, function_spec, types
 from automation.events.field_readers import (
     PRINTABLE,
     Fields,
-    Reading,
+    ParseContext,
     Rule,
+    format_value,
     from_ids,
     from_name,
-    moment,
     one_of,
-    refusal,
+    parse_time,
     section,
-    shown,
+    validation_error,
 )
 from automation.events.function_spec import MAX_REASON_CHARACTERS
 from automation.events.model import (
+    EMPTY_LIST,
     MAX_POD_EVENTS,
-    NOTHING,
     POD_EVENT_CHARACTERS,
     Batch,
     BuildCancel,
     BuildComplete,
     BuildFailed,
     BuildStart,
+    CustomEvent,
     Event,
     EventMeta,
-    Execution,
-    ForeignEvent,
     FunctionId,
     Invocation,
     Notice,
     Priority,
-    text_of,
+    SchedulerResult,
+    to_json_text,
 )
-from automation.events.model import identity as identity_of
+from automation.events.model import derive_event_id as identity_of
 from automation.events.scan_policy import MAX_FINDINGS, NOT_SCANNED, STATUSES, VULNERABILITIES, Finding, Scan
 from automation.events.types import LEGACY, NEWER, PING, TYPES, UNVERSIONED
 from automation.source.languages import RUNTIMES
@@ -54,8 +54,8 @@ from components.settings.scan import SEVERITIES
 
 # Parses events about builds: requests, cancellations, and results with their scans.
 
-_MOST: Final = 1_000_000
-_MESSAGE_CHARACTERS: Final = 500
+_MAX_FINDING_COUNT: Final = 1_000_000
+_MAX_SCAN_MESSAGE_CHARACTERS: Final = 500
 
 
 def _scan(fields: Fields) -> Scan | None:
@@ -65,27 +65,27 @@ def _scan(fields: Fields) -> Scan | None:
     block = section(fields, "scan")
     findings = block.value("findings") if block.has("findings") else []
     if not isinstance(findings, list) or len(findings) > MAX_FINDINGS:
-        block.refuse("scan.findings", findings, f"a list of at most {MAX_FINDINGS} objects")
+        block.reject("scan.findings", findings, f"a list of at most {MAX_FINDINGS} objects")
         findings = []
     return Scan(
         status=block.required("status", syntax=one_of(*STATUSES)),
         scanner=block.text("scanner", syntax=PRINTABLE) or "",
-        message=block.prose("message", limit=_MESSAGE_CHARACTERS),
+        message=block.free_text("message", limit=_MAX_SCAN_MESSAGE_CHARACTERS),
         counts=_counts(section(block, "counts")),
         fixable=_counts(section(block, "fixable")),
-        findings=tuple(_finding(one, fields.problems) for one in findings),
+        findings=tuple(_finding(finding, fields.problems) for finding in findings),
     )
 
 
 def _counts(block: Fields) -> dict[str, int]:
-    found = {name: block.integer(name, minimum=0, maximum=_MOST) for name in SEVERITIES}
-    return {name: count or 0 for name, count in found.items()} if block.names else {}
+    counts = {name: block.integer(name, minimum=0, maximum=_MAX_FINDING_COUNT) for name in SEVERITIES}
+    return {name: count or 0 for name, count in counts.items()} if block.names else {}
 
 
 def _finding(value: Any, problems: list[str]) -> Finding:
     block = Fields(value if isinstance(value, dict) else {}, problems, "scan.findings")
     if not isinstance(value, dict):
-        block.refuse("scan.findings", value, "an object")
+        block.reject("scan.findings", value, "an object")
     return Finding(
         id=block.required("id", syntax=PRINTABLE),
         package=block.required("package", syntax=PRINTABLE),
@@ -115,7 +115,7 @@ FAILURE_REASONS: Final = (
 """Reasons that the build monitor and the scan policy report; other senders may use others."""
 
 _ANY_RUNTIME: Final = tuple(runtime for runtimes in RUNTIMES.values() for runtime in runtimes)
-_FAILED: Final = ("failed", "failure", "error", "timeout", "cancelled")
+_FAILURE_STATUSES: Final = ("failed", "failure", "error", "timeout", "cancelled")
 _SUCCESS: Final = one_of("success")
 _PRIORITY: Final = one_of(*Priority)
 _MAX_SEQUENCE: Final = 2**63 - 1
@@ -125,7 +125,7 @@ _MAX_IMAGE_BYTES: Final = 2**53
 """JSON numbers are exact up to this value."""
 
 
-def build_start(reading: Reading) -> BuildStart:
+def build_start(reading: ParseContext) -> BuildStart:
     """Parse a build request: source, language and priority.
 
     An `ecr_repository` is ignored: a sender that chooses the repository could overwrite others' images.
@@ -138,23 +138,23 @@ def build_start(reading: Reading) -> BuildStart:
         function=reading.required_function,
         source_bucket=fields.text("s3_bucket", syntax=field_readers.BUCKET),
         source_prefix=fields.text("s3_prefix", syntax=field_readers.OBJECT_KEY),
-        language=language or next((one for one, runtimes in RUNTIMES.items() if runtime in runtimes), None),
+        language=language or next((name for name, runtimes in RUNTIMES.items() if runtime in runtimes), None),
         runtime=runtime,
         build_id=fields.text("build_id", syntax=field_readers.BUILD_ID),
         context_id=fields.text("context_id", syntax=PRINTABLE),
         sequence=fields.integer("event_sequence", minimum=1, maximum=_MAX_SEQUENCE),
         force=fields.flag("force_rebuild", "force"),
         priority=fields.choice("priority", allowed=tuple(Priority)) or Priority.NORMAL,
-        reason=fields.prose("reason", limit=MAX_REASON_CHARACTERS),
+        reason=fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
 
 
-def build_retry(reading: Reading) -> BuildStart:
+def build_retry(reading: ParseContext) -> BuildStart:
     """Parse a retry. It names at most a build; the other fields of a build.start come from the last build."""
     return replace(build_start(reading), retry=True)
 
 
-def versioned_build_start(reading: Reading) -> BuildStart:
+def versioned_build_start(reading: ParseContext) -> BuildStart:
     """Parse a build.start with the fields that its data version requires; v0 requires only the two ids."""
     fields, version = reading.fields, reading.version
     if version != UNVERSIONED:
@@ -166,21 +166,22 @@ def versioned_build_start(reading: Reading) -> BuildStart:
     return build_start(reading)
 
 
-def successful_build(reading: Reading) -> BuildComplete:
+def successful_build(reading: ParseContext) -> BuildComplete:
     """Parse a `build.complete`, whose `status` has to be `success`."""
     reading.fields.required("status", syntax=_SUCCESS)
     return build_complete(reading)
 
 
-def build_complete(reading: Reading) -> BuildComplete:
+def build_complete(reading: ParseContext) -> BuildComplete:
     """Parse the result of a build that produced an image."""
     fields = reading.fields
     image = fields.required("image_uri", "imageURI", syntax=field_readers.IMAGE)
     digest = fields.text("image_digest", "digest", syntax=field_readers.DIGEST)
     pinned = image.partition("@")[2]
     if pinned and digest and pinned != digest:
-        fields.note(
-            "image_digest", f"{shown(digest)} conflicts with image_uri {shown(image)}; the digests must match"
+        fields.add_problem(
+            "image_digest",
+            f"{format_value(digest)} conflicts with image_uri {format_value(image)}; the digests must match",
         )
     return BuildComplete(
         meta=reading.meta,
@@ -197,18 +198,18 @@ def build_complete(reading: Reading) -> BuildComplete:
     )
 
 
-def build_failed(reading: Reading) -> BuildFailed:
+def build_failed(reading: ParseContext) -> BuildFailed:
     """Parse the result of a build that produced no image, with the reason."""
     fields = reading.fields
-    fields.choice("status", allowed=_FAILED)
-    reason, message = _cause(reading.meta, fields)
+    fields.choice("status", allowed=_FAILURE_STATUSES)
+    reason, message = _failure_cause(reading.meta, fields)
     return BuildFailed(
         meta=reading.meta,
         function=reading.required_function,
         reason=reason,
         message=message,
         exit_code=fields.integer("exit_code", minimum=-255, maximum=2**31 - 1),
-        log_tail=fields.prose("log_tail", limit=MAX_LOG_TAIL_CHARACTERS),
+        log_tail=fields.free_text("log_tail", limit=MAX_LOG_TAIL_CHARACTERS),
         content_hash=fields.text("content_hash", syntax=field_readers.CONTENT_HASH),
         job_name=fields.text("job_name", syntax=field_readers.OBJECT_NAME),
         build_id=fields.text("build_id", syntax=PRINTABLE),
@@ -218,14 +219,14 @@ def build_failed(reading: Reading) -> BuildFailed:
     )
 
 
-def _cause(meta: EventMeta, fields: Fields) -> tuple[str, str]:
+def _failure_cause(meta: EventMeta, fields: Fields) -> tuple[str, str]:
     """Return reason and message; `error` is an object from some senders and a text from others."""
     reason = fields.text("reason", syntax=field_readers.TOKEN)
-    message = fields.prose("message", limit=MAX_REASON_CHARACTERS)
+    message = fields.free_text("message", limit=MAX_REASON_CHARACTERS)
     error = fields.value("error")
     inner = Fields(error if isinstance(error, dict) else {"message": error}, fields.problems)
     timed_out = meta.type.endswith(".timeout") or inner.value("code") == "BUILD_TIMEOUT"
-    fallback = inner.prose("message", limit=MAX_REASON_CHARACTERS)
+    fallback = inner.free_text("message", limit=MAX_REASON_CHARACTERS)
     return reason or ("deadline" if timed_out else "error"), message or fallback
 
 
@@ -234,36 +235,36 @@ def _duration(fields: Fields) -> float | None:
     return None if milliseconds is None else milliseconds / 1000
 
 
-def build_cancel(reading: Reading) -> BuildCancel:
+def build_cancel(reading: ParseContext) -> BuildCancel:
     """Parse a request to cancel a build."""
     return BuildCancel(
         meta=reading.meta,
         function=reading.required_function,
         build_id=reading.fields.text("build_id", syntax=PRINTABLE),
-        reason=reading.fields.prose("reason", limit=MAX_REASON_CHARACTERS),
+        reason=reading.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
 
 
-# Parses events that tell how a function answered, and those that are only counted.
+# Parses function response events, and events that are only counted.
 
 
-def execution(data: Any, *, succeeded: bool) -> Execution | None:
+def scheduler_result(data: Any, *, succeeded: bool) -> SchedulerResult | None:
     """Return the outcome of a run from the data of its response event; None without a `contextId`.
 
     Only runs with a context id have a scheduler that waits for them. The entries are `eventEntries` of the
     result's body, or the body itself if it is a list.
     """
-    said = _mapping(data)
-    context = said.get("contextId")
+    response = _mapping(data)
+    context = response.get("contextId")
     if not isinstance(context, str) or not context:
         return None
-    body = _mapping(said.get("result")).get("body")
+    body = _mapping(response.get("result")).get("body")
     entries = _mapping(body).get("eventEntries", body)
-    message = _mapping(said.get("error")).get("message")
-    return Execution(
+    message = _mapping(response.get("error")).get("message")
+    return SchedulerResult(
         context_id=context,
         succeeded=succeeded,
-        entries=text_of(entries) if isinstance(entries, list) else NOTHING,
+        entries=to_json_text(entries) if isinstance(entries, list) else EMPTY_LIST,
         error="" if succeeded else str(message or "the function failed"),
     )
 
@@ -273,10 +274,10 @@ def _mapping(value: Any) -> Mapping[str, Any]:
 
 
 def _notice(kind: str, *, succeeded: bool | None = None) -> Rule:
-    """Return the rule of a type that is only counted; with `succeeded` it tells how a function answered."""
+    """Return the rule for a type that is only counted. `succeeded` is set for function responses."""
 
-    def build(reading: Reading) -> Notice:
-        outcome = None if succeeded is None else execution(reading.data, succeeded=succeeded)
+    def build(reading: ParseContext) -> Notice:
+        outcome = None if succeeded is None else scheduler_result(reading.data, succeeded=succeeded)
         return Notice(meta=reading.meta, kind=kind, function=reading.function, execution=outcome)
 
     return Rule(field_readers.if_named, build, any_data=True)
@@ -292,10 +293,10 @@ _NOTICES: Final[Mapping[str, Rule]] = {
 }
 
 
-# Parses events that call a function.
+# Parses events that invoke a function.
 #
-# The data follows the contract (section 1.4): function, ids and metadata around a `payload`. Without a
-# `payload` the handler gets the whole data, as in the functions' own wrappers.
+# The data wraps a `payload` with the function's name, IDs and metadata. Without a `payload`, the handler gets
+# the whole data, as in the runtime wrappers.
 
 MAX_METADATA_BYTES: Final = 2048
 """Metadata is sent in an HTTP header, whose length servers limit."""
@@ -307,22 +308,24 @@ def identify(meta: EventMeta, fields: Fields) -> FunctionId:
     return field_readers.from_name(meta, fields if wrapped else Fields({}, fields.problems), "function_name")
 
 
-def _invocation(*, waits: bool) -> Callable[[Reading], Invocation]:
-    def build(reading: Reading) -> Invocation:
+def _invocation(*, waits: bool) -> Callable[[ParseContext], Invocation]:
+    def build(reading: ParseContext) -> Invocation:
         wrapped = isinstance(reading.data, dict) and "payload" in reading.data
         payload = reading.data["payload"] if wrapped else reading.data
         fields = reading.fields if wrapped else Fields({}, reading.fields.problems)
         metadata, deadline = _metadata(fields)
         is_bytes = fields.flag("is_base64_encoded")
         if is_bytes and not _is_base64(payload):
-            fields.note("payload", f"{shown(payload)} is not valid base64, but isBase64Encoded is set")
+            fields.add_problem(
+                "payload", f"{format_value(payload)} is not valid base64, but isBase64Encoded is set"
+            )
         return Invocation(
             meta=reading.meta,
             function=reading.required_function,
             waits=waits,
-            payload=None if payload is None else text_of(payload),
+            payload=None if payload is None else to_json_text(payload),
             is_bytes=is_bytes,
-            invocation_id=fields.text("invocation_id", syntax=PRINTABLE) or _name_of_call(reading),
+            invocation_id=fields.text("invocation_id", syntax=PRINTABLE) or _derive_invocation_id(reading),
             correlation_id=fields.text("correlation_id", syntax=PRINTABLE) or reading.meta.correlation_id,
             metadata=metadata,
             deadline=deadline,
@@ -339,44 +342,44 @@ def _is_base64(payload: Any) -> bool:
     return True
 
 
-def _name_of_call(reading: Reading) -> str:
-    """Return an id for a call without one, derived from the event: a repeated event is one call."""
+def _derive_invocation_id(reading: ParseContext) -> str:
+    """Derive an invocation ID from the event, so that a duplicate event is the same invocation."""
     meta = reading.meta
     return identity_of(str(reading.function), meta.source, meta.id, "invocation")
 
 
 def _metadata(fields: Fields) -> tuple[Mapping[str, Any], datetime.datetime | None]:
     """Return the metadata, its deadline in the format that all wrappers read, and the deadline itself."""
-    found = fields.value("metadata")
-    if found is None:
+    metadata = fields.value("metadata")
+    if metadata is None:
         return {}, None
-    if not isinstance(found, dict) or len(json.dumps(found)) > MAX_METADATA_BYTES:
+    if not isinstance(metadata, dict) or len(json.dumps(metadata)) > MAX_METADATA_BYTES:
         allowed = f"an object of at most {MAX_METADATA_BYTES} bytes; put larger data in payload"
-        fields.refuse("metadata", found, allowed)
+        fields.reject("metadata", metadata, allowed)
         return {}, None
-    deadline = _time(fields, "metadata.deadlineAt", found.get("deadlineAt"))
-    return ({**found, "deadlineAt": deadline.isoformat()} if deadline else found), deadline
+    deadline = _time(fields, "metadata.deadlineAt", metadata.get("deadlineAt"))
+    return ({**metadata, "deadlineAt": deadline.isoformat()} if deadline else metadata), deadline
 
 
 def _time(fields: Fields, name: str, value: Any) -> datetime.datetime | None:
-    found = moment(value)
-    if value is not None and found is None:
+    parsed = parse_time(value)
+    if value is not None and parsed is None:
         text = str(value) if isinstance(value, datetime.datetime) else value
-        fields.refuse(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z")
-    return found
+        fields.reject(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z")
+    return parsed
 
 
-_LATER: Final = Rule(identify, _invocation(waits=False), any_data=True)
+_ASYNC_INVOCATION: Final = Rule(identify, _invocation(waits=False), any_data=True)
 
-RULES: Final[Mapping[str, Rule]] = {
+INVOCATION_RULES: Final[Mapping[str, Rule]] = {
     NEWER + "invoke.sync": Rule(identify, _invocation(waits=True), any_data=True),
-    **{NEWER + f"invoke.{kind}": _LATER for kind in ("async", "scheduled", "retry")},
-    PING: _LATER,
+    **{NEWER + f"invoke.{kind}": _ASYNC_INVOCATION for kind in ("async", "scheduled", "retry")},
+    PING: _ASYNC_INVOCATION,
 }
-"""Rule of each event type."""
+"""The rule for each invocation type."""
 
 
-# Any event: its attributes, and the rule of its type.
+# Parses any event: its attributes, and then its data by the rule for its type.
 
 
 def parse(
@@ -394,21 +397,21 @@ def parse(
     JSON or None. The other arguments are copied into the event's `meta` unchecked.
     """
     problems: list[str] = []
-    told = {"traceparent": traceparent, "tracestate": tracestate, "batch": batch}
-    meta = _meta(attributes, problems, correlation_id=correlation_id, **told)
+    meta_fields = {"traceparent": traceparent, "tracestate": tracestate, "batch": batch}
+    meta = _meta(attributes, problems, correlation_id=correlation_id, **meta_fields)
     rule = _RULES.get(meta.type)
     if rule is None:
         if meta.type:
             reason = _explain_rejected_type(meta.type)
-            problems.append(f"type: {shown(meta.type)} {reason}; allowed: {', '.join(_RULES)}")
-        raise refusal(problems)
+            problems.append(f"type: {format_value(meta.type)} {reason}; allowed: {', '.join(_RULES)}")
+        raise validation_error(problems)
     fields = Fields(data if isinstance(data, dict) else {}, problems)
     if not (data is None or isinstance(data, dict) or rule.any_data):
-        fields.refuse("data", data, "a JSON object")
+        fields.reject("data", data, "a JSON object")
     version = types.version_of(meta.type, attributes.get("dataschema"), fields)
-    event = rule.build(Reading(meta, rule.identify(meta, fields), fields, version, data))
+    event = rule.build(ParseContext(meta, rule.identify(meta, fields), fields, version, data))
     if problems:
-        raise refusal(problems)
+        raise validation_error(problems)
     return event
 
 
@@ -416,43 +419,45 @@ def _explain_rejected_type(event_type: str) -> str:
     """Return why a type is not accepted, as the rest of a sentence that starts with the type."""
     if alternative := types.RESERVED.get(event_type):
         return f"is reserved: the platform neither accepts nor sends it (see {alternative} instead)"
-    if event_type in NOT_SERVED:
+    if event_type in UNACCEPTED_TYPES:
         return "is an outbound event: the platform sends it but does not accept it"
     return "is not a known event type"
 
 
-def foreign(
+def parse_custom_event(
     attributes: Mapping[str, Any],
     data: Any,
     *,
     correlation_id: str,
     traceparent: str | None,
     tracestate: str = "",
-) -> ForeignEvent:
-    """Return an event of a type that is not the platform's. Raises InvalidEvent."""
+) -> CustomEvent:
+    """Parse an event of a type that the platform does not define. Raises InvalidEvent."""
     problems: list[str] = []
-    told = {"traceparent": traceparent, "tracestate": tracestate}
-    meta = _meta(attributes, problems, correlation_id=correlation_id, **told)
+    meta_fields = {"traceparent": traceparent, "tracestate": tracestate}
+    meta = _meta(attributes, problems, correlation_id=correlation_id, **meta_fields)
     if problems:
-        raise refusal(problems)
-    texts = {
+        raise validation_error(problems)
+    json_attributes = {
         name: value.isoformat() if isinstance(value, datetime.datetime) else value
         for name, value in attributes.items()
     }
-    return ForeignEvent(meta=meta, attributes=texts, payload=None if data is None else text_of(data))
+    return CustomEvent(
+        meta=meta, attributes=json_attributes, payload=None if data is None else to_json_text(data)
+    )
 
 
-def is_foreign(event_type: Any) -> bool:
-    """Return whether a type is not the platform's, nor looks as if it were meant to be."""
+def is_custom_type(event_type: Any) -> bool:
+    """Return whether a type is outside the platform's types and prefixes."""
     return isinstance(event_type, str) and not (event_type.startswith((LEGACY, NEWER)) or event_type in TYPES)
 
 
-def label(event_type: str) -> str:
-    """Return the type as a metric label, or `unknown` if the contract does not have it."""
+def metric_label(event_type: str) -> str:
+    """Return the type as a metric label, or `unknown` if the platform does not define it."""
     return event_type if event_type in TYPES else "unknown"
 
 
-def _meta(attributes: Mapping[str, Any], problems: list[str], **told: Any) -> EventMeta:
+def _meta(attributes: Mapping[str, Any], problems: list[str], **meta_fields: Any) -> EventMeta:
     fields = Fields(attributes, problems)
     return EventMeta(
         id=fields.required("id", syntax=field_readers.ATTRIBUTE),
@@ -462,19 +467,19 @@ def _meta(attributes: Mapping[str, Any], problems: list[str], **told: Any) -> Ev
         time=_time(fields, "time", attributes.get("time")),
         dry_run=_dry_run(fields),
         plan_id=fields.text("planid", syntax=field_readers.PLAN_ID),
-        **told,
+        **meta_fields,
     )
 
 
 def _dry_run(fields: Fields) -> bool:
-    """Read the extension `dryrun`, which is a text in HTTP headers and may be a boolean in JSON."""
+    """Read the extension `dryrun`, which is a string in HTTP headers and may be a boolean in JSON."""
     value = fields.value("dryrun")
     if value not in (None, True, False, "true", "false"):
-        fields.refuse("dryrun", value, "true or false")
-    wanted = value in (True, "true")
-    if wanted and fields.has("planid"):
-        fields.note("planid", "a dry run cannot approve a plan; send either dryrun or planid")
-    return wanted
+        fields.reject("dryrun", value, "true or false")
+    is_dry_run = value in (True, "true")
+    if is_dry_run and fields.has("planid"):
+        fields.add_problem("planid", "a dry run cannot approve a plan; send either dryrun or planid")
+    return is_dry_run
 
 
 _RULES: Final[Mapping[str, Rule]] = {
@@ -494,18 +499,20 @@ _RULES: Final[Mapping[str, Rule]] = {
     NEWER + "lifecycle.build.completed": Rule(from_name, build_complete),
     NEWER + "lifecycle.build.failed": Rule(from_name, build_failed),
     NEWER + "lifecycle.build.timeout": Rule(from_name, build_failed),
-    **RULES,
+    **INVOCATION_RULES,
     **_NOTICES,
 }
 
-SERVED: Final = tuple(_RULES)
+ACCEPTED_TYPES: Final = tuple(_RULES)
 """Every type that is accepted."""
 
-COUNTED: Final = frozenset(_NOTICES)
+NOTICE_TYPES: Final = frozenset(_NOTICES)
 """Types that are only counted."""
 
-CHANGING: Final = frozenset(SERVED) - frozenset(RULES) - (COUNTED - {LEGACY + "job.start"})
-"""Types that may change a function, or what it may use. The others call functions, or tell of them."""
+MUTATING_TYPES: Final = (
+    frozenset(ACCEPTED_TYPES) - frozenset(INVOCATION_RULES) - (NOTICE_TYPES - {LEGACY + "job.start"})
+)
+"""Types that may change a function or its resources. The others invoke functions or report on them."""
 
-NOT_SERVED: Final = frozenset(TYPES) - frozenset(SERVED)
-"""Types of the contract that are not accepted; the error for them says so."""
+UNACCEPTED_TYPES: Final = frozenset(TYPES) - frozenset(ACCEPTED_TYPES)
+"""Platform types that are not accepted. The error for them says so."""

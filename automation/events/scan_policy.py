@@ -1,4 +1,4 @@
-"""Scans of images, and the policy that refuses images with vulnerabilities. Pure."""
+"""Image scans, and the policy that blocks images with vulnerabilities. Pure."""
 
 import datetime
 from collections.abc import Iterable, Mapping
@@ -12,13 +12,13 @@ FAILED: Final = "failed"
 STATUSES: Final = (COMPLETE, FAILED)
 
 MAX_FINDINGS: Final = 20
-"""Most findings in an event."""
-KEPT_FINDINGS: Final = 10
-"""Most findings in a function's record, which keeps the worst."""
+"""Maximum number of findings in an event."""
+MAX_STORED_FINDINGS: Final = 10
+"""Maximum number of findings in a function's record, which keeps the worst."""
 
 VULNERABILITIES: Final = "vulnerabilities"
 NOT_SCANNED: Final = "not_scanned"
-"""Reasons for a refusal, also used as classes of build failures."""
+"""Reasons for a rejection, also used as classes of build failures."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,12 +56,12 @@ class Scan:
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields for readers of builds."""
-        return {**asdict(self), "findings": [asdict(one) for one in self.findings]}
+        return {**asdict(self), "findings": [asdict(finding) for finding in self.findings]}
 
 
 @dataclass(frozen=True, kw_only=True)
 class Exposure:
-    """Findings of an image that runs, for which it would not be rolled out today."""
+    """Findings in a running image that would block its rollout today."""
 
     image: str
     found_at: datetime.datetime
@@ -70,12 +70,12 @@ class Exposure:
     """Worst findings, worst first."""
 
 
-OPEN: Final = ScanSettings()
-"""The policy that refuses no image."""
+ALLOW_ALL: Final = ScanSettings()
+"""The policy that blocks no image."""
 
 
 @dataclass(frozen=True)
-class Refusal:
+class ScanRejection:
     """Reason why an image is not rolled out."""
 
     reason: str
@@ -83,31 +83,31 @@ class Refusal:
     message: str
 
 
-def counted(policy: ScanSettings, findings: Iterable[Finding]) -> tuple[Finding, ...]:
+def blocking_findings(policy: ScanSettings, findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Return the findings that prevent a rollout."""
-    wanted = (one for one in findings if one.severity in policy.severities)
-    return tuple(one for one in wanted if one.fixed or not policy.ignore_unfixed)
+    severe = (finding for finding in findings if finding.severity in policy.severities)
+    return tuple(finding for finding in severe if finding.fixed or not policy.ignore_unfixed)
 
 
-def refusal(policy: ScanSettings, scan: Scan | None) -> Refusal | None:
-    """Return the reason why the policy refuses an image with this scan; None if it allows the image."""
+def check_scan(policy: ScanSettings, scan: Scan | None) -> ScanRejection | None:
+    """Return why the policy blocks an image with this scan, or None if it allows the image."""
     if not policy.severity:
         return None
     if scan is None or scan.status != COMPLETE:
-        return _unknown(scan) if policy.missing != ALLOW else None
+        return _unscanned_rejection(scan) if policy.missing != ALLOW else None
     counts = scan.fixable if policy.ignore_unfixed else scan.counts
-    found = {severity: counts[severity] for severity in policy.severities if counts.get(severity)}
-    if not found:
+    blocking = {severity: counts[severity] for severity in policy.severities if counts.get(severity)}
+    if not blocking:
         return None
-    said = ", ".join(f"{count} {severity}" for severity, count in found.items())
+    summary = ", ".join(f"{count} {severity}" for severity, count in blocking.items())
     kind = "findings that have a fix" if policy.ignore_unfixed else "findings"
-    worst = next(iter(counted(policy, scan.findings)), None)
+    worst = next(iter(blocking_findings(policy, scan.findings)), None)
     example = f", such as {worst}" if worst else ""
-    return Refusal(
-        VULNERABILITIES, f"{said}: the scan policy blocks images with {policy.severity} {kind}{example}"
+    return ScanRejection(
+        VULNERABILITIES, f"{summary}: the scan policy blocks images with {policy.severity} {kind}{example}"
     )
 
 
-def _unknown(scan: Scan | None) -> Refusal:
-    why = (scan.message or "the scan failed") if scan else "no scan result was received"
-    return Refusal(NOT_SCANNED, f"the scan policy blocks unscanned images: {why}")
+def _unscanned_rejection(scan: Scan | None) -> ScanRejection:
+    reason = (scan.message or "the scan failed") if scan else "no scan result was received"
+    return ScanRejection(NOT_SCANNED, f"the scan policy blocks unscanned images: {reason}")

@@ -6,7 +6,7 @@ from enum import Enum
 from types import MappingProxyType
 from typing import Any, Final
 
-from automation.events.field_readers import Fields, shown, spellings
+from automation.events.field_readers import Fields, format_value, spellings
 
 # All event types of the platform: name, direction and versions of the data.
 #
@@ -32,7 +32,7 @@ class Direction(Enum):
     OUT = "out"
     """The platform sends it, and others may subscribe to it."""
     BOTH = "both"
-    """A part of the platform (a build's monitor, a function) sends it, or another sender in its place."""
+    """A platform component (a build monitor or a function) sends it, or another sender does instead."""
 
 
 @dataclass(frozen=True)
@@ -50,29 +50,31 @@ class EventType:
         return self.versions[-1]
 
 
-def _rows(direction: Direction, prefix: str, *names: str) -> list[EventType]:
+def _event_types(direction: Direction, prefix: str, *names: str) -> list[EventType]:
     return [EventType(prefix + name, direction) for name in names]
 
 
 _ALL: Final = (
     EventType(LEGACY + "build.start", Direction.IN, (UNVERSIONED, FIRST_VERSION, "v2.0")),
-    *_rows(Direction.BOTH, LEGACY, "build.complete", "build.failed"),
-    *_rows(Direction.IN, LEGACY, "job.start", "parser.start", "parser.complete", "service.delete"),
-    *_rows(Direction.IN, NEWER + "command.function.", "deploy", "promote", "rollback"),
-    *_rows(Direction.IN, NEWER + "command.service.", "create", "update", "delete"),
-    *_rows(Direction.IN, NEWER + "command.build.", "start", "retry", "cancel"),
-    *_rows(Direction.IN, NEWER + "invoke.", "sync", "async", "scheduled", "retry"),
+    *_event_types(Direction.BOTH, LEGACY, "build.complete", "build.failed"),
+    *_event_types(Direction.IN, LEGACY, "job.start", "parser.start", "parser.complete", "service.delete"),
+    *_event_types(Direction.IN, NEWER + "command.function.", "deploy", "promote", "rollback"),
+    *_event_types(Direction.IN, NEWER + "command.service.", "create", "update", "delete"),
+    *_event_types(Direction.IN, NEWER + "command.build.", "start", "retry", "cancel"),
+    *_event_types(Direction.IN, NEWER + "invoke.", "sync", "async", "scheduled", "retry"),
     EventType(PING, Direction.IN),
-    *_rows(Direction.BOTH, NEWER + "response.", "success", "error", "timeout"),
-    *_rows(Direction.BOTH, NEWER + "lifecycle.build.", "completed", "failed", "timeout"),
-    *_rows(Direction.OUT, NEWER + "lifecycle.build.", "started", "progressing", "cancelled"),
-    *_rows(
+    *_event_types(Direction.BOTH, NEWER + "response.", "success", "error", "timeout"),
+    *_event_types(Direction.BOTH, NEWER + "lifecycle.build.", "completed", "failed", "timeout"),
+    *_event_types(Direction.OUT, NEWER + "lifecycle.build.", "started", "progressing", "cancelled"),
+    *_event_types(
         Direction.OUT, NEWER + "lifecycle.function.", "created", "updated", "deleted", "ready", "degraded"
     ),
-    *_rows(Direction.OUT, NEWER + "lifecycle.function.", "drifted", "restored"),
-    *_rows(Direction.OUT, NEWER + "lifecycle.service.", "created", "updated", "deleted", "ready", "scaled"),
-    *_rows(Direction.OUT, NEWER + "notification.alert.", "critical", "warning", "info"),
-    *_rows(Direction.OUT, NEWER + "notification.audit.", "access", "change"),
+    *_event_types(Direction.OUT, NEWER + "lifecycle.function.", "drifted", "restored"),
+    *_event_types(
+        Direction.OUT, NEWER + "lifecycle.service.", "created", "updated", "deleted", "ready", "scaled"
+    ),
+    *_event_types(Direction.OUT, NEWER + "notification.alert.", "critical", "warning", "info"),
+    *_event_types(Direction.OUT, NEWER + "notification.audit.", "access", "change"),
 )
 
 TYPES: Final[Mapping[str, EventType]] = MappingProxyType({each.name: each for each in _ALL})
@@ -95,7 +97,7 @@ RESERVED: Final[Mapping[str, str]] = MappingProxyType(
 BUILD_START: Final = LEGACY + "build.start"
 SECOND_VERSION: Final = "v2.0"
 
-_PLACE: Final = "/schemas/"
+_SCHEMA_PATH: Final = "/schemas/"
 
 
 def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
@@ -107,16 +109,17 @@ def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
     kind = TYPES[event_type]
     if dataschema is None:
         return kind.versions[0]
-    before, _, version = str(dataschema).rstrip("/").rpartition("/")
-    described = before.rpartition(_PLACE)[2] if _PLACE in before else ""
+    prefix, _, version = str(dataschema).rstrip("/").rpartition("/")
+    described = prefix.rpartition(_SCHEMA_PATH)[2] if _SCHEMA_PATH in prefix else ""
     if described in TYPES and described != event_type:
-        fields.note(
+        fields.add_problem(
             "dataschema",
-            f"{shown(str(dataschema))} describes a different event type; allowed: {_allowed(kind)}",
+            f"{format_value(str(dataschema))} describes a different event type; allowed: {_allowed(kind)}",
         )
     elif version not in kind.versions and (described == event_type or event_type == BUILD_START):
-        fields.note(
-            "dataschema", f"{shown(str(dataschema))} does not name a known version; allowed: {_allowed(kind)}"
+        fields.add_problem(
+            "dataschema",
+            f"{format_value(str(dataschema))} does not name a known version; allowed: {_allowed(kind)}",
         )
     return version if version in kind.versions else kind.versions[0]
 

@@ -1,6 +1,6 @@
-"""Functions' stacks: their objects are data, so a comparison and some requests bring them about.
+"""The built-in engine for function stacks, which diffs declared objects and applies them.
 
-`stacks` takes a stack and carries out an update: the recorded state is compared with what is
-declared, and the API server is called (`objects`). The state is Pulumi's own: `pulumi` and `python -m engine`
-read it and go on with it. `records` reads what a stack says of its function.
+`stacks` locks a stack and runs an update: it compares the recorded state with the declared one, and calls the
+API server through `objects`. The state is in Pulumi's format, so `pulumi` and `python -m engine` can read and
+update it. `records` reads a function's state from its stack.
 """

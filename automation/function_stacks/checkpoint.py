@@ -1,6 +1,6 @@
 """A function stack's state, read from and written to Pulumi's checkpoint format.
 
-Unknown members stay as they are, so that Pulumi and the engine find what they have written.
+Unknown fields are preserved, so that Pulumi and the engine find what they have written.
 """
 
 import hashlib
@@ -25,7 +25,7 @@ UPDATING: Final = "updating"
 DELETING: Final = "deleting"
 _STACK: Final = "pulumi:pulumi:Stack"
 _PROVIDER: Final = "pulumi:providers:kubernetes"
-_PROGRAM: Final = "v3.272.0"
+_PULUMI_VERSION: Final = "v3.272.0"
 """The version of Pulumi that a new state names as its writer."""
 _WORKER: Final = "knative-lambda-worker"
 """Member of the deployment's metadata with the lease of the process that changes the objects."""
@@ -33,7 +33,7 @@ _UNRECORDED: Final = "knative-lambda-unrecorded"
 _UNCONFIRMED: Final = "knative-lambda-unconfirmed"
 """Members for the attributes `has_unrecorded_changes` and `unconfirmed`."""
 _MESSAGE: Final = "knative-lambda-message"
-"""Member with what the last update was for."""
+"""Metadata key for the message of the last update."""
 
 
 class Checkpoint:
@@ -46,70 +46,79 @@ class Checkpoint:
         self._system = system
         try:
             self._document: Json = json.loads(data) if data else {"version": VERSIONS[0]}
-            written = self._document.get("version")
+            format_version = self._document.get("version")
         except (ValueError, AttributeError) as error:
             raise CheckpointRefused(f"the state is not a valid checkpoint: {error}") from error
-        if written not in VERSIONS:
-            known = " and ".join(map(str, VERSIONS))
-            raise CheckpointRefused(f"the state has version {written!r}, but this release supports {known}")
+        if format_version not in VERSIONS:
+            supported = " and ".join(map(str, VERSIONS))
+            raise CheckpointRefused(
+                f"the state has version {format_version!r}, but this release supports {supported}"
+            )
         self._latest: Json = (self._document.get("checkpoint") or {}).get("latest") or {}
-        found: list[Json] = self._latest.get("resources") or []
+        resources: list[Json] = self._latest.get("resources") or []
         self._config = {key.removeprefix("kubernetes:"): text for key, text in config.items()}
         self.is_new = data is None
-        self.version = version_of(data) if data and found else ""
+        self.version = version_of(data) if data and resources else ""
         """Changes with each write; empty: nothing is deployed."""
         self.outputs: Mapping[str, Any] = {}
         self.objects: dict[str, Json] = {}
         """Pulumi's records of the objects, by their names in their components."""
         self.pending: dict[str, tuple[str, Json]] = {
-            name_of(one["resource"]): (one["type"], one["resource"])
-            for one in self._latest.get("pending_operations") or ()
+            name_of(entry["resource"]): (entry["type"], entry["resource"])
+            for entry in self._latest.get("pending_operations") or ()
         }
         """Requests to the API server whose responses are not recorded, each with its kind."""
         self._components: dict[str, Json] = {}
         self._providers: list[Json] = []
-        for one in found:
-            if one["type"] == _STACK:
-                self.outputs = one.get("outputs") or {}
-            elif one["type"] == _PROVIDER:
-                self._providers.append({**one, "inputs": {**one.get("inputs", {}), **self._config}})
-            elif one.get("custom"):
-                self.objects[name_of(one)] = one
+        for entry in resources:
+            if entry["type"] == _STACK:
+                self.outputs = entry.get("outputs") or {}
+            elif entry["type"] == _PROVIDER:
+                self._providers.append({**entry, "inputs": {**entry.get("inputs", {}), **self._config}})
+            elif entry.get("custom"):
+                self.objects[name_of(entry)] = entry
             else:
-                self._components[one["urn"]] = one
+                self._components[entry["urn"]] = entry
         self._metadata: Json = self._latest.get("metadata") or {}
         self.worker: Json | None = self._metadata.get(_WORKER)
         """The lease of the process that changes the objects; None: there is none."""
         self.has_unrecorded_changes = bool(self._metadata.get(_UNRECORDED))
-        """Whether an update has changed objects, and has not got to replacing the outputs."""
+        """Whether an update has changed objects but has not replaced the outputs yet."""
         self.is_unfinished = bool(self.has_unrecorded_changes or self.pending or self.worker)
         """Whether an update had begun and not succeeded when the checkpoint was written."""
         self.unconfirmed: list[Json] = self._metadata.get(_UNCONFIRMED) or []
-        """Requests that may still create an object, each with its `resource` and the time `until` when."""
+        """Requests that may still create an object, each with its `resource` and its expiry `until`."""
 
     def snapshot(self) -> Snapshot:
         """Return what callers know of the stack."""
-        pending = {name: one for name, (_, one) in self.pending.items()}
+        pending = {name: resource for name, (_, resource) in self.pending.items()}
         return Snapshot(
             outputs=self.outputs,
             version=self.version,
             is_unfinished=self.is_unfinished or bool(self.unconfirmed),
             is_ahead=self.has_unrecorded_changes
             or any(kind != DELETING for kind, _ in self.pending.values()),
-            resources={name: one["type"] for name, one in (self.objects | pending).items()},
+            resources={name: resource["type"] for name, resource in (self.objects | pending).items()},
         )
 
     def resource(self, new: Resource, sent: Mapping[str, Any], live: Json | None = None) -> Json:
-        """Return the record of an object; `live` is what the API server has answered."""
+        """Return the record of an object. `live` is the API server's response."""
         old, metadata = self.objects.get(new.name, {}), sent["metadata"]
         provider = self._provider(new.version)
-        known = {key: value for key, value in old.get("outputs", {}).items() if key.startswith("__")}
+        internal_outputs = {
+            key: value for key, value in old.get("outputs", {}).items() if key.startswith("__")
+        }
         return {
             **self._entry(new.type, new.name),
             "custom": True,
             "id": f"{metadata['namespace']}/{metadata['name']}" if live else "",
             "inputs": sent,
-            "outputs": {**live, "__initialApiVersion": sent["apiVersion"], **known, "__inputs": sent}
+            "outputs": {
+                **live,
+                "__initialApiVersion": sent["apiVersion"],
+                **internal_outputs,
+                "__inputs": sent,
+            }
             if live
             else {},
             "provider": f"{provider['urn']}::{provider['id']}",
@@ -119,23 +128,28 @@ class Checkpoint:
     def encode(self, components: Sequence[Component], message: str) -> bytes:
         """Return the file, with the objects in these components. Others keep the component that they had."""
         root = self._entry(_STACK, f"{self._stack.project}-{self._stack.name}")
-        found = [{**root, "custom": False, "outputs": self.outputs}, *self._providers]
-        above = dict(self._components)
-        places: dict[str, Json] = {}
+        resources = [{**root, "custom": False, "outputs": self.outputs}, *self._providers]
+        parents = dict(self._components)
+        placements: dict[str, Json] = {}
         for component in components:
-            own = self._entry(component.type, component.name)
-            above[own["urn"]] = {**own, "custom": False, "outputs": component.outputs, "parent": root["urn"]}
-            for new in component.resources:
-                urn = self._entry(f"{component.type}${new.type}", new.name)["urn"]
-                places[new.name] = {"urn": urn, "parent": own["urn"]}
-        for name, one in self.objects.items():
-            placed = {**one, **places.get(name, {})}
-            if parent := above.pop(placed.get("parent", ""), None):
-                found.append(parent)
-            found.append(placed)
+            entry = self._entry(component.type, component.name)
+            parents[entry["urn"]] = {
+                **entry,
+                "custom": False,
+                "outputs": component.outputs,
+                "parent": root["urn"],
+            }
+            for declared in component.resources:
+                urn = self._entry(f"{component.type}${declared.type}", declared.name)["urn"]
+                placements[declared.name] = {"urn": urn, "parent": entry["urn"]}
+        for name, recorded in self.objects.items():
+            resource = {**recorded, **placements.get(name, {})}
+            if parent := parents.pop(resource.get("parent", ""), None):
+                resources.append(parent)
+            resources.append(resource)
         pending = [
-            {"resource": {**one, **places.get(name, {})}, "type": kind}
-            for name, (kind, one) in self.pending.items()
+            {"resource": {**recorded, **placements.get(name, {})}, "type": kind}
+            for name, (kind, recorded) in self.pending.items()
         ]
         metadata = {**self._metadata, _MESSAGE: message, _WORKER: self.worker}
         for key, value in ((_UNRECORDED, self.has_unrecorded_changes), (_UNCONFIRMED, self.unconfirmed)):
@@ -145,10 +159,10 @@ class Checkpoint:
             **self._latest,
             "manifest": {
                 "time": self._now(),
-                "magic": hashlib.sha256(_PROGRAM.encode()).hexdigest(),
-                "version": _PROGRAM,
+                "magic": hashlib.sha256(_PULUMI_VERSION.encode()).hexdigest(),
+                "version": _PULUMI_VERSION,
             },
-            "resources": found,
+            "resources": resources,
             "metadata": metadata,
         }
         latest.pop("pending_operations", None)
@@ -161,12 +175,17 @@ class Checkpoint:
     def _provider(self, version: str) -> Json:
         """Return Pulumi's default provider for objects that name this version of its plugin."""
         name = f"default_{version.replace('.', '_')}" if version else "default"
-        for one in self._providers:
-            if name_of(one) == name:
-                return one
+        for provider in self._providers:
+            if name_of(provider) == name:
+                return provider
         settings = {**self._config, **({"version": version, "__internal": {}} if version else {})}
-        own = {"custom": True, "id": str(self._system.uuid()), "inputs": settings, "outputs": self._config}
-        self._providers.append({**self._entry(_PROVIDER, name), **own, "created": self._now()})
+        provider_fields = {
+            "custom": True,
+            "id": str(self._system.uuid()),
+            "inputs": settings,
+            "outputs": self._config,
+        }
+        self._providers.append({**self._entry(_PROVIDER, name), **provider_fields, "created": self._now()})
         return self._providers[-1]
 
     def _entry(self, type_: str, name: str) -> Json:

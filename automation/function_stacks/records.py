@@ -1,14 +1,14 @@
-"""Reads what a function's stack records of it, and changes that alone.
+"""Reads a function's record from its stack, and rewrites it without touching objects.
 
-- The stack `fn-{third party}-{parser}` of the project `knative-lambda-functions` has an output `record`: the
-  function's state as one line of JSON. The other outputs, such as phase, image and URL, are for people.
-- The record is replaced after the objects. So a failed creation or change leaves the old record. Deletions
-  come last: if one fails, the record is new, the object is still in the state, and the deletion is
-  pending. Only a public address is deleted first. `automation/reconciler.py` finishes what is left.
-- A decision holds for the version of the stack that it was made on. If the stack has moved, the event is
+- The stack `fn-{tenant}-{function}` of the project `knative-lambda-functions` has an output `record`, which
+  is the function's state as one line of JSON. The other outputs, such as phase, image and URL, are for users.
+- The record is replaced after the objects, so a failed creation or update leaves the old record. Deletions
+  come last. If one fails, the record is new, the object is still in the state, and the deletion is pending.
+  Only a public address is deleted first. `automation/reconciler.py` finishes what is left.
+- A decision is valid only for the stack version that it was made on. If the stack has changed, the event is
   decided again.
-- Records stay small, since each update writes them: 10 earlier revisions and those that durable runs need, 32
-  events with their answers, 4,096 characters of a failed log.
+- Records stay small, because every update writes them. They hold 10 earlier revisions plus those that durable
+  runs need, 32 events with their replies, and 4,096 characters of a failed build's log.
 """
 
 from collections.abc import Callable
@@ -24,25 +24,25 @@ from automation.ports import DeploymentEngine, StackMoved
 from automation.settings import AutomationSettings
 from state_storage.system import REAL, System
 
-_MOVED_PAUSES: Final = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
-"""Seconds between tries if another update has finished: the event is decided again at once."""
+_CONFLICT_PAUSES: Final = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
+"""Retry delays in seconds after another update has finished."""
 _BUSY_PAUSES: Final = (0.1, 0.2, 0.4)
-"""The same if another update is in progress, which is waited for."""
+"""Retry delays in seconds while another update is in progress."""
 
 _Result = TypeVar("_Result")
 
 
-def retry(work: Callable[[], _Result], system: System) -> _Result:
-    """Do work on a stack, and begin again from its reading when the stack has changed or is busy.
+def retry_on_conflict(work: Callable[[], _Result], system: System) -> _Result:
+    """Run work on a stack, and retry it if the stack has changed or is busy.
 
-    All other errors go back to the sender: the broker delivers again, with its own back-off.
+    All other errors go to the sender. The Broker redelivers with its own backoff.
     """
     retries = 0
     while True:
         try:
             return work()
         except StackBusy as error:
-            pauses = _MOVED_PAUSES if isinstance(error, StackMoved) else _BUSY_PAUSES
+            pauses = _CONFLICT_PAUSES if isinstance(error, StackMoved) else _BUSY_PAUSES
             if retries >= len(pauses):
                 raise
         system.sleep(pauses[retries] * system.random.uniform(1.0, 1.5))
@@ -90,22 +90,22 @@ def rewrite(
     stacks: DeploymentEngine,
     settings: AutomationSettings,
     stack: str,
-    changed: Callable[[FunctionState], FunctionState],
+    transform: Callable[[FunctionState], FunctionState],
     message: Callable[[FunctionState], str],
     system: System = REAL,
 ) -> tuple[FunctionState, FunctionState] | None:
-    """Record another state of a function and leave its objects as they are; return both states.
+    """Record a new state of a function without changing its objects, and return both states.
 
-    None: nothing is recorded, or `changed` has returned the state as it was. Raises PlatformError,
-    UnreadableRecord.
+    Returns None if nothing is recorded, or if `transform` returns the state unchanged. Raises PlatformError
+    and UnreadableRecord.
     """
 
     def attempt() -> tuple[FunctionState, FunctionState] | None:
         snapshot = stacks.outputs(stack)
         before = snapshot.state()
-        if before is None or (after := changed(before)) is before:
+        if before is None or (after := transform(before)) is before:
             return None
         stacks.record(stack, outputs(after, settings), expect=snapshot.version, message=message(before))
         return before, after
 
-    return retry(attempt, system)
+    return retry_on_conflict(attempt, system)

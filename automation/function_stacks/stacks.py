@@ -1,19 +1,19 @@
-"""Functions' stacks, updated by the built-in engine.
+"""Function stacks, updated by the built-in engine.
 
-Each write of a stack's state replaces the one that it followed from, and no other. So a process that has
-written its lease into the state has the stack, until it releases the lease or the lease expires.
+Every write of a stack's state is conditional on the version that it was derived from. A process that has
+written its lease into the state therefore owns the stack until it releases the lease or the lease expires.
 
-- A stack that has moved (`If-Match`) is decided on again at once, up to 8 times. One that another process
-  holds is tried 4 times within about a second, then the response is 409.
-- An object that was deleted by hand comes back with the next event that changes it, or by healing. If it is
-  the Knative Service, the event is decided again without its revisions. A Job that has ended is never put
-  back: that would build again. An object that somebody else has made is left alone.
+- If a stack has changed (`If-Match`), the event is decided again at once, up to 8 times. If another process
+  holds the stack, it is tried 4 times within about a second, and then the response is 409.
+- An object that was deleted manually is recreated by the next event that changes it, or by drift repair. If
+  it is the Knative Service, the event is decided again without its revisions. A finished Job is never
+  recreated, because that would build again. An object that someone else created is not touched.
 
-`pulumi`, `python -m engine` and replicas of 0.1.0 take Pulumi's lock files, and read the state after that. So
-the service looks for locks before its first write and after its last one (`claimed` in
-`state_storage/stack_files.py`): a lock that has come meanwhile may belong to somebody who overwrites the
-record, and the event is decided again. Where storage lets several writers be first, the service takes such
-locks itself, with the alert StateStorageUnsafe.
+`pulumi`, `python -m engine` and 0.1.0 replicas take Pulumi's lock files and then read the state. The control
+plane therefore checks for locks before its first write and after its last one (see
+`state_storage/stack_files.py`). A lock that appears in between may belong to a process that overwrites the
+record, so the event is decided again. If the storage ignores conditional writes, the control plane takes such
+locks itself and raises the alert StateStorageUnsafe.
 """
 
 import contextlib
@@ -24,10 +24,17 @@ from typing import Final
 
 from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
 from automation.function_stacks.checkpoint import Checkpoint, Json
-from automation.function_stacks.objects import JOB, ObjectGone, ObjectRefused, Objects, planned, step_of
+from automation.function_stacks.objects import (
+    JOB,
+    ObjectClient,
+    ObjectGone,
+    ObjectRequestFailed,
+    plan_steps,
+    step_of,
+)
 from automation.function_stacks.update import Update
 from automation.functions.plans import Step
-from automation.ports import Listed, ResourceGone, Snapshot, StackMoved
+from automation.ports import ResourceGone, Snapshot, StackEntry, StackMoved
 from components.declarations import Program
 from state_storage.errors import BackendError, ConcurrentUpdateError, Replaced, StackError
 from state_storage.locks import StackMutexes
@@ -36,23 +43,23 @@ from state_storage.stack_names import StackRef
 
 _LOG: Final = logging.getLogger(__name__)
 
-_UNRENEWED_SECONDS: Final = 120
+_LEGACY_LEASE_SECONDS: Final = 120
 """Duration of a lease that names none. Version 0.2.0 did not renew its leases."""
 ABANDONED_LOCK_SECONDS: Final = 900.0
-"""Age at which a lock of Pulumi's counts as abandoned. Nobody renews it, and updates take seconds."""
+"""Age at which a Pulumi lock counts as abandoned. Locks are not renewed, and updates take seconds."""
 
 
 class FunctionStacks:
-    """Stacks of one project. See DeploymentEngine.
+    """The stacks of one project. See DeploymentEngine.
 
-    `config` is Pulumi's, for whoever goes on with a stack. `is_ordered` tells whether the storage lets just
-    one of several writers be first. Where it does not, or that is not known yet, locks keep them apart.
+    `config` is the Pulumi configuration, for other tools that update a stack. `is_ordered` returns whether
+    the storage honours conditional writes. If it does not, or if that is not known yet, lock files are used.
     """
 
     def __init__(
         self,
         storage: Storage,
-        objects: Objects,
+        objects: ObjectClient,
         project: str,
         config: Mapping[str, str],
         is_ordered: Callable[[], bool | None] = lambda: True,
@@ -63,11 +70,11 @@ class FunctionStacks:
         self._config = config
         self._is_ordered = is_ordered
         self._system = storage.system
-        self._turns = StackMutexes(storage.system)
+        self._stack_mutexes = StackMutexes(storage.system)
         self._holder = f"replica-{storage.system.uuid()}"
 
     def outputs(self, stack: str) -> Snapshot:
-        with translated(stack):
+        with translate_errors(stack):
             return self._read(StackRef(self._project, stack)).snapshot()
 
     def up(
@@ -89,43 +96,43 @@ class FunctionStacks:
         return Snapshot(outputs=outputs, version=version)
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
-        with translated(stack):
+        with translate_errors(stack):
             state = self._read(StackRef(self._project, stack))
-        return tuple(one.step for one in planned(state.objects, program.components))
+        return tuple(planned_step.step for planned_step in plan_steps(state.objects, program.components))
 
     def drift(self, stack: str) -> tuple[Step, ...]:
-        found = []
-        with translated(stack):
-            for one in self._read(StackRef(self._project, stack)).objects.values():
-                if one["type"] == JOB:
+        steps = []
+        with translate_errors(stack):
+            for recorded in self._read(StackRef(self._project, stack)).objects.values():
+                if recorded["type"] == JOB:
                     continue
-                live = self._objects.live(one["inputs"])
+                live = self._objects.live(recorded["inputs"])
                 if live is None:
-                    found.append(step_of("delete", one))
-                elif changed := self._objects.changed_by_others(one, live):
-                    found.append(step_of("update", one, changed))
-        return tuple(found)
+                    steps.append(step_of("delete", recorded))
+                elif changed := self._objects.drifted_fields(recorded, live):
+                    steps.append(step_of("update", recorded, changed))
+        return tuple(steps)
 
     def remove(self, stack: str, *, expect: str) -> None:
         def change(ref: StackRef) -> str:
-            state = self._free(ref, expect)
+            state = self._read_for_update(ref, expect)
             if state.objects or state.pending:
-                self._begin(ref, state, "removed").apply(Program())
+                self._new_update(ref, state, "removed").apply(Program())
             if not state.is_new:
                 # Storage deletes without a condition. The long lease keeps others from writing meanwhile.
                 state.worker = {"host": self._holder}
                 self._storage.remove(ref, last_write=state.encode((), "removed"))
             return ""
 
-        self._in_turn(stack, change)
+        self._run_exclusively(stack, change)
 
-    def listed(self, prefix: str = "", after: str = "") -> Iterator[Listed]:
-        with translated("*"):
-            for one in self._storage.listed(self._project, prefix, after):
-                yield Listed(one.name, one.mark)
+    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
+        with translate_errors("*"):
+            for entry in self._storage.listed(self._project, prefix, after):
+                yield StackEntry(entry.name, entry.mark)
 
     def check(self) -> None:
-        with translated("*"):
+        with translate_errors("*"):
             self._storage.check()
 
     def is_unsafe(self) -> bool:
@@ -139,19 +146,20 @@ class FunctionStacks:
         with self._storage.named(ref):
             return Checkpoint(ref, self._config, self._storage.load(ref, fresh=not is_held), self._system)
 
-    def _free(self, ref: StackRef, expect: str) -> Checkpoint:
-        """Return the state that a decision was made on, if nobody else works on the stack."""
+    def _read_for_update(self, ref: StackRef, expect: str) -> Checkpoint:
+        """Return the expected version of the state, unless another process holds the stack."""
         state = self._read(ref, is_held=True)
         if state.version != expect:
             raise StackMoved(f"stack {ref.name} was modified concurrently by another process")
-        if state.worker and state.worker["host"] != self._holder:  # `_turns` excludes our own threads
+        # `_stack_mutexes` excludes this process's threads
+        if state.worker and state.worker["host"] != self._holder:
             age = self._storage.age(ref)
-            if age is not None and age < state.worker.get("leaseSeconds", _UNRENEWED_SECONDS):
+            if age is not None and age < state.worker.get("leaseSeconds", _LEGACY_LEASE_SECONDS):
                 raise StackBusy(f"stack {ref.name} is being updated by another process")
         state.worker = None
         return state
 
-    def _begin(self, ref: StackRef, state: Checkpoint, message: str) -> Update:
+    def _new_update(self, ref: StackRef, state: Checkpoint, message: str) -> Update:
         return Update(self._storage, self._objects, ref, state, message, self._holder, self._system)
 
     def _update(self, stack: str, expect: str, message: str, run: Callable[[Update], str]) -> str:
@@ -159,11 +167,11 @@ class FunctionStacks:
         updates: list[Update] = []
 
         def change(ref: StackRef) -> str:
-            updates.append(self._begin(ref, self._free(ref, expect), message))
+            updates.append(self._new_update(ref, self._read_for_update(ref, expect), message))
             return run(updates[-1])
 
         try:
-            return self._in_turn(stack, change)
+            return self._run_exclusively(stack, change)
         except StackMoved:
             if updates and updates[-1].unrecorded:
                 self._discard(stack, updates[-1].unrecorded)
@@ -176,35 +184,38 @@ class FunctionStacks:
         """
 
         def change(ref: StackRef) -> str:
-            state = self._free(ref, self._read(ref, is_held=True).version)
-            return self._begin(ref, state, "deleted the objects of an interrupted update").discard(created)
+            state = self._read_for_update(ref, self._read(ref, is_held=True).version)
+            return self._new_update(ref, state, "deleted the objects of an interrupted update").discard(
+                created
+            )
 
         try:
-            self._in_turn(stack, change)
+            self._run_exclusively(stack, change)
         except PlatformError as error:
             extra = {"kl_stack": stack, "kl_error": error.message}
             _LOG.warning("failed to delete the objects of an interrupted update; will retry", extra=extra)
 
-    def _in_turn(self, stack: str, change: Callable[[StackRef], str]) -> str:
-        """Change a stack that no other thread, replica or program changes, and return its new version."""
+    def _run_exclusively(self, stack: str, change: Callable[[StackRef], str]) -> str:
+        """Change a stack exclusively of other threads, replicas and tools, and return its new version."""
         ref = StackRef(self._project, stack)
-        with translated(stack), self._turns.taken(ref):
-            for is_last in (False, True):
+        with translate_errors(stack), self._stack_mutexes.taken(ref):
+            for is_last_attempt in (False, True):
                 try:
                     with self._storage.claimed(ref) if self._is_ordered() else self._storage.locked(ref):
                         version = change(ref)
                     break
                 except ConcurrentUpdateError:
-                    if is_last or not self._storage.cancel_abandoned(ref, ABANDONED_LOCK_SECONDS):
+                    if is_last_attempt or not self._storage.cancel_abandoned(ref, ABANDONED_LOCK_SECONDS):
                         raise
-                    # Its holder was killed. Without this the function would wait for an operator.
+                    # Its holder was killed. Without this, the function would be blocked until an operator
+                    # acts.
                     _LOG.warning("removing a stale stack lock", extra={"kl_stack": stack})
         return version
 
 
 @contextlib.contextmanager
-def translated(stack: str) -> Iterator[None]:
-    """Raise PlatformErrors for what goes wrong with a stack."""
+def translate_errors(stack: str) -> Iterator[None]:
+    """Convert the errors of stack operations to PlatformErrors."""
     try:
         yield
     except Replaced as error:
@@ -212,18 +223,18 @@ def translated(stack: str) -> Iterator[None]:
     except ConcurrentUpdateError as error:
         raise StackBusy(f"stack {stack} is being updated by another process") from error
     except BackendError as error:
-        said = f"the state backend of stack {stack} is unreachable"
-        raise DependencyUnavailable(f"{said}: {error}", public=said) from error
+        summary = f"the state backend of stack {stack} is unreachable"
+        raise DependencyUnavailable(f"{summary}: {error}", public=summary) from error
     except StackError as error:
-        said = f"cannot update stack {stack}"
-        raise DeployFailed(f"{said}: {error}", public=said) from error
+        summary = f"cannot update stack {stack}"
+        raise DeployFailed(f"{summary}: {error}", public=summary) from error
     except ObjectGone as error:
         raise ResourceGone(f"cannot update stack {stack}: {error}") from error
-    except ObjectRefused as error:
-        said = f"the update of stack {stack} failed"
+    except ObjectRequestFailed as error:
+        summary = f"the update of stack {stack} failed"
         if error.is_unavailable:
-            unavailable = f"{said}: the Kubernetes API is unavailable"
+            unavailable = f"{summary}: the Kubernetes API is unavailable"
             raise DependencyUnavailable(
-                f"{said}: {error}", details=(str(error),), public=unavailable
+                f"{summary}: {error}", details=(str(error),), public=unavailable
             ) from error
-        raise DeployFailed(f"{said}: {error}", details=(str(error),), public=said) from error
+        raise DeployFailed(f"{summary}: {error}", details=(str(error),), public=summary) from error

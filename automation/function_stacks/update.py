@@ -1,15 +1,14 @@
 """One update of a function's stack: it records its intent, changes objects, and records the result.
 
 The outputs are replaced after objects are created and changed, so a failure leaves the old ones. Deletions
-come last. Whatever an update leaves undone is recorded, and the next update finishes it.
+come last. Anything that an update leaves undone is recorded, and the next update finishes it.
 
 An update holds a lease of a few seconds, which is part of the checkpoint. It renews the lease with a
-conditional write. A process that was paused can still have one request under way after it has lost the lease.
+conditional write. A process that was paused can still have one request in flight after it has lost the lease.
 The next update makes each kind of late request harmless:
-
-- A late change names a resource version that is outdated, because pending objects are changed again.
+- A late change names an outdated resource version, because pending objects are changed again.
 - A late deletion names a uid that is gone, because pending deletions are completed first.
-- A late creation cannot be prevented. Its object carries the id of its update, and is deleted when it
+- A late creation cannot be prevented. Its object carries the ID of its update, and is deleted when it
   appears.
 """
 
@@ -22,16 +21,16 @@ from typing import Final
 from automation.function_stacks.checkpoint import CREATING, DELETING, UPDATING, Checkpoint, Json
 from automation.function_stacks.objects import (
     JOB,
+    ObjectClient,
     ObjectGone,
-    ObjectRefused,
-    Objects,
-    Planned,
+    ObjectRequestFailed,
+    PlannedStep,
     Writer,
     is_written_by,
-    marked,
-    planned,
+    plan_steps,
     uid_of,
     with_fields_of,
+    with_update_id,
 )
 from components.declarations import Program, Resource
 from state_storage.stack_files import Storage, version_of
@@ -42,7 +41,7 @@ LEASE_SECONDS: Final = 12
 """Time after its last write for which an update keeps other processes from changing the stack."""
 _RENEWAL_SECONDS: Final = 4.0
 """Age at which the lease is renewed before the next request."""
-_LATE_SECONDS: Final = 600.0
+_LATE_CREATION_SECONDS: Final = 600.0
 """Time for which other processes watch for the object of a creation that got no response."""
 
 
@@ -52,7 +51,7 @@ class Update:
     def __init__(
         self,
         storage: Storage,
-        objects: Objects,
+        objects: ObjectClient,
         stack: StackRef,
         state: Checkpoint,
         message: str,
@@ -75,63 +74,71 @@ class Update:
         """Objects that this update has created since its last write of the checkpoint."""
 
     def record(self, outputs: Mapping[str, str]) -> str:
-        """Replace the outputs alone, and return the state's new version."""
+        """Replace only the outputs, and return the state's new version."""
         self._state.outputs = outputs
         return self._finish("succeeded")
 
     def apply(self, program: Program, *, restore: bool = False) -> str:
-        """Bring about the program's components and outputs, and return the state's version.
+        """Apply the program's components and outputs, and return the state's version.
 
-        With `restore` changes by others are undone. Raises ObjectRefused.
+        With `restore`, changes by others are reverted. Raises ObjectRequestFailed.
         """
         state, self._program = self._state, program
         was_settled, unconfirmed = not state.is_unfinished, state.unconfirmed
         with self._recording_failure():
-            self._settle_pending()
-            steps = [*planned(state.objects, program.components, unsure=state.pending, restore=restore)]
+            self._resolve_pending()
+            steps = [*plan_steps(state.objects, program.components, unsure=state.pending, restore=restore)]
             is_unchanged = state.outputs == program.outputs and state.unconfirmed == unconfirmed
             if was_settled and is_unchanged and not (steps or state.worker):
                 return state.version
-            self._changes = Counter(one.step.op for one in steps)
-            self._require_unchanged({one.step.name for one in steps})
-            self._write([one for one in steps if one.declared])
+            self._changes = Counter(planned_step.step.op for planned_step in steps)
+            self._require_unchanged({planned_step.step.name for planned_step in steps})
+            self._write([planned_step for planned_step in steps if planned_step.declared])
             state.outputs, state.pending, state.has_unrecorded_changes = program.outputs, {}, False
-            self._delete([one.step.name for one in steps if not one.declared])
+            self._delete([planned_step.step.name for planned_step in steps if not planned_step.declared])
         return self._finish("succeeded")
 
     def withdraw(self, resource_type: str, outputs: Mapping[str, str]) -> str:
-        """Delete the objects of one type, and return the state's new version. Raises ObjectRefused."""
+        """Delete the objects of one type, and return the state's new version. Raises ObjectRequestFailed."""
         state = self._state
         with self._recording_failure():
-            self._settle_pending()
-            names = [name for name, one in state.objects.items() if one["type"] == resource_type]
+            self._resolve_pending()
+            names = [name for name, recorded in state.objects.items() if recorded["type"] == resource_type]
             self._changes["delete"] = len(names)
             try:
                 self._delete(names)
-            except ObjectRefused as error:
+            except ObjectRequestFailed as error:
                 if not error.is_unanswered:  # the outputs still need the objects, and they are intact
-                    state.pending = {name: one for name, one in state.pending.items() if name not in names}
+                    state.pending = {
+                        name: operation for name, operation in state.pending.items() if name not in names
+                    }
                 raise
             state.outputs, state.has_unrecorded_changes = outputs, True
         return self._finish("succeeded")
 
     def discard(self, resources: Sequence[Json]) -> str:
         """Delete the objects that an earlier update of this process has created after losing its lease."""
-        self._watch(resources)
+        self._watch_for_late_creation(resources)
         with self._recording_failure():
             self._confirm_lease()
             self._delete_unrecorded()
         return self._finish("succeeded")
 
-    def _settle_pending(self) -> None:
-        """Make the state safe to plan from, whatever became of the requests that got no response."""
+    def _resolve_pending(self) -> None:
+        """Make the state safe to plan from, whatever the outcome of requests without a response."""
         state = self._state
-        self._watch([one for kind, one in state.pending.values() if kind != DELETING])
+        self._watch_for_late_creation(
+            [resource for kind, resource in state.pending.values() if kind != DELETING]
+        )
         self._delete_unrecorded()
-        declared = {one.name: one for part in self._program.components for one in part.resources}
+        declared = {
+            resource.name: resource
+            for component in self._program.components
+            for resource in component.resources
+        }
         for name, (kind, sent) in list(state.pending.items()):
             old = state.objects.get(name)
-            if old is None or (kind == UPDATING and old["type"] == JOB):  # of a Job only `suspend` changes
+            if old is None or (kind == UPDATING and old["type"] == JOB):  # only `suspend` of a Job changes
                 del state.pending[name]
             elif kind == UPDATING:
                 # A patch removes only the fields that the record has.
@@ -140,7 +147,7 @@ class Update:
                 self._complete_deletion(declared[name])
 
     def _complete_deletion(self, resource: Resource) -> None:
-        """Delete an object that may be gone or about to go, so that it is created anew."""
+        """Delete an object that may be gone or about to go, so that it is recreated."""
         state = self._state
         # A Job that has finished stays recorded even if it is gone: a new one would build again.
         if "spec" not in resource.ignore_changes:
@@ -148,35 +155,35 @@ class Update:
             del state.objects[resource.name]
         del state.pending[resource.name]
 
-    def _watch(self, resources: Sequence[Json]) -> None:
-        until = self._system.time() + _LATE_SECONDS
-        known = [one["resource"] for one in self._state.unconfirmed]
-        added = [{"resource": one, "until": until} for one in resources if one not in known]
+    def _watch_for_late_creation(self, resources: Sequence[Json]) -> None:
+        until = self._system.time() + _LATE_CREATION_SECONDS
+        watched = [entry["resource"] for entry in self._state.unconfirmed]
+        added = [{"resource": resource, "until": until} for resource in resources if resource not in watched]
         self._state.unconfirmed = [*self._state.unconfirmed, *added]
 
     def _delete_unrecorded(self) -> None:
         """Delete the objects that requests without a response have created.
 
-        They are not adopted: a Job may have ended meanwhile, and its result was taken for that of an unknown
-        build.
+        They are not adopted, because a Job may have finished meanwhile and its result was discarded as that
+        of an unknown build.
         """
         state, now = self._state, self._system.time()
         recorded = set(map(uid_of, state.objects.values()))
-        for resource in (one["resource"] for one in state.unconfirmed):
+        for resource in (entry["resource"] for entry in state.unconfirmed):
             live = self._objects.live(resource["inputs"])
             if live and live["metadata"]["uid"] not in recorded and is_written_by(live, resource):
                 self._objects.delete({**resource, "outputs": live}, self._writer)
-        state.unconfirmed = [one for one in state.unconfirmed if one["until"] > now]
+        state.unconfirmed = [entry for entry in state.unconfirmed if entry["until"] > now]
 
     def _require_unchanged(self, changed: set[str]) -> None:
-        """Raise ObjectGone if the outputs describe an object that is gone, and that no step would miss."""
-        for name, one in self._state.objects.items():
-            if one["type"] in self._program.observed and name not in changed:
+        """Raise ObjectGone if the outputs describe a missing object that no step would notice."""
+        for name, recorded in self._state.objects.items():
+            if recorded["type"] in self._program.observed and name not in changed:
                 self._confirm_lease()
-                if not self._objects.is_there(one):
-                    raise ObjectGone(f"{one['inputs']['kind']} {one['id']} no longer exists")
+                if not self._objects.exists(recorded):
+                    raise ObjectGone(f"{recorded['inputs']['kind']} {recorded['id']} no longer exists")
 
-    def _write(self, steps: Sequence[Planned]) -> None:
+    def _write(self, steps: Sequence[PlannedStep]) -> None:
         """Create and change objects. A request is recorded as pending until it has a response."""
         if not steps:
             return
@@ -187,27 +194,27 @@ class Update:
                 kind, resource = UPDATING, {**state.objects[new.name], "inputs": step.after}
             else:
                 kind, resource = CREATING, state.resource(new, step.after)
-            state.pending[new.name] = kind, marked(resource, self._writer)
+            state.pending[new.name] = kind, with_update_id(resource, self._writer)
         self._renew_lease()
-        for number, one in enumerate(steps):
+        for number, planned_step in enumerate(steps):
             try:
-                self._write_object(one)
-            except ObjectRefused as error:
+                self._write_object(planned_step)
+            except ObjectRequestFailed as error:
                 # A replacement that was rejected may have deleted the old object first.
-                may_be_half_done = one.step.op == "replace" and state.has_unrecorded_changes
+                may_be_half_done = planned_step.step.op == "replace" and state.has_unrecorded_changes
                 first_without_effect = number + 1 if error.is_unanswered or may_be_half_done else number
                 for step, _ in steps[first_without_effect:]:
                     del state.pending[step.name]
                     state.pending |= {step.name: earlier[step.name]} if step.name in earlier else {}
                 raise
 
-    def _write_object(self, planned_step: Planned) -> None:
+    def _write_object(self, planned_step: PlannedStep) -> None:
         state, (step, new) = self._state, planned_step
         assert new
         old = state.objects.get(new.name)
         if old and step.op == "update":
             must_exist = new.type in self._program.must_exist
-            live = self._objects.change(old, step.after, self._writer, must_exist=must_exist)
+            live = self._objects.update(old, step.after, self._writer, must_exist=must_exist)
         else:
             if old:
                 self._objects.delete(old, self._writer)
@@ -236,11 +243,11 @@ class Update:
             self._renew_lease()
 
     def _renew_lease(self) -> None:
-        began = self._system.monotonic(), self._system.time()
+        started = self._system.monotonic(), self._system.time()
         # Version 0.2.0 reads `host`, and waits two minutes for any other host than its own.
         self._state.worker = {"host": self._holder, "leaseSeconds": LEASE_SECONDS}
         self._save(forced=False)
-        self._renewed_at = began
+        self._renewed_at = started
 
     def _save(self, *, forced: bool = True) -> bytes:
         data = self._state.encode(self._program.components, self._message)
@@ -252,7 +259,7 @@ class Update:
     def _recording_failure(self) -> Iterator[None]:
         try:
             yield
-        except ObjectRefused:
+        except ObjectRequestFailed:
             self._finish("failed")
             raise
 

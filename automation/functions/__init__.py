@@ -1,4 +1,4 @@
-"""What is recorded of a function, and what events make of it. No I/O.
+"""A function's recorded state, and how events change it. No I/O.
 
 `state_machine.decide(state, stimulus, now)` returns the next state and the commands that lead to it.
 """

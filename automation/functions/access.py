@@ -1,14 +1,14 @@
-"""Who may call a function by its public address, and how a change of configuration affects that. Pure.
+"""Who may invoke a function at its public address, and how configuration changes affect that. Pure.
 
-Authentication is enforced by the wrapper of each revision, but it belongs to the address. The rules here keep
-the two consistent: traffic is never shared with a revision that admits more callers than the newest one, and
-nothing but a user's explicit event widens access.
+Each revision's wrapper enforces authentication, but authentication belongs to the address. These rules keep
+the two consistent. Traffic is never shared with a revision that admits more callers than the newest one, and
+only a user's explicit event widens access.
 """
 
 from dataclasses import replace
 from typing import Final
 
-from automation.events.configuration import PLAIN, VARIABLE, Configuration, SecretVariable
+from automation.events.configuration import EMPTY_CONFIGURATION, ENV_PREFIX, Configuration, SecretVariable
 from automation.functions.state import Deployment, FunctionState
 
 Credential = tuple[str, ...]
@@ -42,13 +42,13 @@ def _credentials(configuration: Configuration) -> frozenset[Credential]:
 
 def current_policy(state: FunctionState) -> Configuration:
     """Return the configuration that says who may call the function now."""
-    return PLAIN if is_withdrawn(state) else _intended_policy(state)
+    return EMPTY_CONFIGURATION if is_withdrawn(state) else _intended_policy(state)
 
 
 def _intended_policy(state: FunctionState) -> Configuration:
     """Return the configuration that says who may call the function once its rollout is complete."""
     if state.deployment is None or state.configuration.public is None:
-        return PLAIN
+        return EMPTY_CONFIGURATION
     return state.deployment.configuration
 
 
@@ -59,8 +59,8 @@ def is_withdrawn(state: FunctionState) -> bool:
     a later event adds `public` with stricter authentication, the address does not open to the old revision.
     """
     return state.configuration.public is None or any(
-        one.number == state.withdrawn and admits_more(one.configuration, state.configuration)
-        for one in routable(state)
+        deployment.number == state.withdrawn and admits_more(deployment.configuration, state.configuration)
+        for deployment in routable(state)
     )
 
 
@@ -79,8 +79,10 @@ def made_private(state: FunctionState) -> FunctionState:
 
 def with_authentication_of(configuration: Configuration, policy: Configuration) -> Configuration:
     """Return a configuration with the `public` section of another one, and the variables that it names."""
-    named = (policy.public.token_from, policy.public.signature_from) if policy.public else ()
-    return configuration.having(policy, ["public", *(VARIABLE + name for name in named if name)])
+    variables = (policy.public.token_from, policy.public.signature_from) if policy.public else ()
+    return configuration.with_settings_from(
+        policy, ["public", *(ENV_PREFIX + name for name in variables if name)]
+    )
 
 
 def describe_widening(before: FunctionState, after: FunctionState) -> str:
@@ -104,8 +106,12 @@ def restores_credentials(before: FunctionState, after: FunctionState) -> bool:
 
 def restricts_access(deployment: Deployment, stable: Deployment | None) -> bool:
     """Whether a public deployment rejects callers that the stable one admits."""
-    wanted = deployment.configuration
-    return stable is not None and wanted.public is not None and admits_more(stable.configuration, wanted)
+    configuration = deployment.configuration
+    return (
+        stable is not None
+        and configuration.public is not None
+        and admits_more(stable.configuration, configuration)
+    )
 
 
 def routable(state: FunctionState) -> tuple[Deployment, ...]:
@@ -119,17 +125,21 @@ def routable(state: FunctionState) -> tuple[Deployment, ...]:
         return ()
     if rollout is None or rollout.has_arrived:
         return (newest,)
-    stable = state.numbered(rollout.stable)
+    stable = state.find_deployment(rollout.stable)
     if rollout.stable_revision and (stable is None or stable.revision != rollout.stable_revision):
         is_recovering = stable is newest  # see `rollouts.after_interruption`
         if not is_recovering:
             return ()
     if rollout.percent == 0:
-        return tuple(one for one in state.deployments if one.number == rollout.stable)
+        return tuple(candidate for candidate in state.deployments if candidate.number == rollout.stable)
     if newest.revision:
-        return tuple(one for one in state.deployments if one.number in (rollout.stable, newest.number))
+        return tuple(
+            candidate
+            for candidate in state.deployments
+            if candidate.number in (rollout.stable, newest.number)
+        )
     first = max(rollout.stable, 1)
-    candidates = tuple(one for one in state.deployments if one.number >= first)
+    candidates = tuple(candidate for candidate in state.deployments if candidate.number >= first)
     return candidates if len(candidates) > newest.number - first else ()
 
 
@@ -144,7 +154,7 @@ def is_verified(deployment: Deployment, state: FunctionState) -> bool:
         return False
     if deployment.content_hash or deployment.ready_at:
         return True
-    return any(one.ready_at and one.runs_as(deployment) for one in routable(state))
+    return any(other.ready_at and other.runs_as(deployment) for other in routable(state))
 
 
 def needs_probe(state: FunctionState) -> bool:

@@ -87,7 +87,10 @@ def check_host_length(state: FunctionState, settings: FunctionSettings) -> list[
     """
     name, domain = state.function.name, settings.domain
     host = public_host(name, domain, shorten=settings.long_hosts == SHORTEN)
-    was_public = any(one.configuration.public is not None and one.ready_at for one in state.deployments)
+    was_public = any(
+        deployment.configuration.public is not None and deployment.ready_at
+        for deployment in state.deployments
+    )
     if len(host) <= MAX_CERTIFICATE_HOST or settings.long_hosts == KEEP or was_public:
         return []
     can_shorten = len(public_host(name, domain, shorten=True)) <= MAX_CERTIFICATE_HOST
@@ -118,5 +121,5 @@ def _issuance_messages(host: str, list_objects: ListObjects) -> Iterator[str]:
 
 
 def _false_message(resource: Json, condition_type: str) -> str:
-    found = condition(resource, condition_type)
-    return str(found.get("message", "")) if found.get("status") == "False" else ""
+    matching = condition(resource, condition_type)
+    return str(matching.get("message", "")) if matching.get("status") == "False" else ""

@@ -1,4 +1,4 @@
-"""Which specifications an environment allows: images, storage, Secrets, connections and so on. Pure."""
+"""Admission checks for function specs: images, storage, Secrets, connections and more. Pure."""
 
 from dataclasses import replace
 from urllib.parse import urlsplit
@@ -16,81 +16,83 @@ from components.manifests.function_connections import FUNCTIONS
 def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
     """Raise InvalidEvent, with every problem, if this environment cannot run the specification."""
     problems = [
-        *_images(event.image, event.function, settings),
-        *_endpoint(event.source_endpoint, settings),
-        *_failures(event.configuration, settings),
-        *_secrets(event, settings),
-        *_connections(event, settings),
+        *_image_problems(event.image, event.function, settings),
+        *_endpoint_problems(event.source_endpoint, settings),
+        *_failure_limit_problems(event.configuration, settings),
+        *_secret_problems(event, settings),
+        *_connection_problems(event, settings),
     ]
     if event.configuration.schedules and not settings.triggers:
         problems.append(
             "spec.schedules: schedules require Knative Eventing (PingSource), which this environment "
             "does not use; remove them and send invoke.scheduled from a CronJob"
         )
-    known = {each.name for each in event.configuration.schedules}
-    if event.jobs and "schedules" in event.said and (strange := set(event.jobs.schedules) - known):
-        problems.append(f"spec.jobs.schedules: {', '.join(sorted(strange))} not found in spec.schedules")
+    schedule_names = {schedule.name for schedule in event.configuration.schedules}
+    if event.jobs and "schedules" in event.said and (unknown := set(event.jobs.schedules) - schedule_names):
+        problems.append(f"spec.jobs.schedules: {', '.join(sorted(unknown))} not found in spec.schedules")
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
 
 
-def with_own_image(event: BuildComplete, settings: AutomationSettings) -> BuildComplete:
-    """Return a build's result, whose image has to be in the platform's repository. Raises InvalidEvent.
+def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> BuildComplete:
+    """Validate that a build result's image is in the platform's repository. Raises InvalidEvent.
 
-    Where functions may not run each other's code, a result that names no build counts by its tag alone.
+    Where functions may not run each other's code, a result that names no build is accepted by its tag alone.
     """
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
         raise InvalidEvent(f"image_uri {image!r} is not in the platform's repository {repository}")
-    if builds.identified(event) or settings.build.source_place != naming.OWN:
+    if builds.names_build(event) or settings.build.source_place != naming.OWN:
         return event
     tag = image.partition("@")[0]
-    if found := _others_code(image if tag == repository else tag, event.function, settings):
-        raise InvalidEvent(f"image_uri: {found[0]}")
+    if problems := _foreign_image_problems(image if tag == repository else tag, event.function, settings):
+        raise InvalidEvent(f"image_uri: {problems[0]}")
     return replace(event, image_uri=tag, image_digest=None)
 
 
-def _images(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
-    """Return why a specification may not name an image; it may if that is empty.
+def _image_problems(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
+    """Return the reasons why a spec may not name an image.
 
     A prefix must end at a separator, or `registry.example` would allow `registry.example.org`.
     """
     allowed = (settings.registry, *settings.functions.image_sources)
-    ends = ("/", ":", "@")
+    separators = ("/", ":", "@")
     if not image or any(
-        image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in ends)) for prefix in allowed
+        image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in separators)) for prefix in allowed
     ):
-        return [f"spec.source.image: {problem}" for problem in _others_code(image, function, settings)]
+        return [
+            f"spec.source.image: {problem}" for problem in _foreign_image_problems(image, function, settings)
+        ]
     return [f"spec.source.image: {image!r} is not allowed; allowed: images from {', '.join(allowed)}"]
 
 
-def _others_code(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
-    """Return why an image may hold another function's code, where code has a place of its own."""
+def _foreign_image_problems(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
+    """Return why an image may contain another function's code, if code is isolated by function."""
     repository, ids = settings.image_repository, (function.third_party_id, function.parser_id)
     name = image.removeprefix(repository)
     if settings.build.source_place != naming.OWN or name == image or name[:1] not in ("", ":", "@"):
         return []
     if naming.is_own_image(name[1:], *ids):
         return []
-    own = naming.function_name(*ids).removeprefix(naming.FUNCTION)
+    tag_prefix = naming.function_name(*ids).removeprefix(naming.FUNCTION)
     return [
         f"{image!r} is not allowed; allowed in {repository}: build tags of {function} without a digest, "
-        f"such as {own}-0123abcd; push your own images to another repository"
+        f"such as {tag_prefix}-0123abcd; push your own images to another repository"
     ]
 
 
-def _endpoint(endpoint: str, settings: AutomationSettings) -> list[str]:
-    ours = settings.storage.endpoint
-    if not endpoint or _host(endpoint) == _host(ours):
+def _endpoint_problems(endpoint: str, settings: AutomationSettings) -> list[str]:
+    platform_endpoint = settings.storage.endpoint
+    if not endpoint or _host(endpoint) == _host(platform_endpoint):
         return []
     return [
         f"spec.source.minio.endpoint: {endpoint!r} is not the platform's storage "
-        f"({ours or 'S3 in its region'}); omit endpoint and upload the code to that storage"
+        f"({platform_endpoint or 'S3 in its region'}); omit endpoint and upload the code to that storage"
     ]
 
 
-def _failures(configuration: Configuration, settings: AutomationSettings) -> list[str]:
-    """Refuse a failure limit where no Prometheus measures failures."""
+def _failure_limit_problems(configuration: Configuration, settings: AutomationSettings) -> list[str]:
+    """Reject a failure limit if no Prometheus measures failures."""
     limit = configuration.failures
     if settings.functions.prometheus_uri or limit is None or limit.percent == NO_LIMIT:
         return []
@@ -100,25 +102,29 @@ def _failures(configuration: Configuration, settings: AutomationSettings) -> lis
     ]
 
 
-def _secrets(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
+def _secret_problems(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
     prefix = naming.secret_prefix(event.function.third_party_id) if settings.functions.own_secrets else ""
     return [
-        f"spec.env.{each.name}: Secret {each.secret!r} is not allowed; allowed: Secrets of tenant "
+        f"spec.env.{variable.name}: Secret {variable.secret!r} is not allowed; allowed: Secrets of tenant "
         f"{event.function.third_party_id}, whose names start with {prefix}"
-        for each in event.configuration.secrets
-        if not each.secret.startswith(prefix)
+        for variable in event.configuration.secrets
+        if not variable.secret.startswith(prefix)
     ]
 
 
-def _connections(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
-    """Refuse connections that are not there. The local platform has none, as it closes nothing."""
-    allowed = [each.name for each in settings.functions.places if each.is_for(event.function.third_party_id)]
+def _connection_problems(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
+    """Reject unknown connections. The local platform restricts nothing, so it accepts any."""
+    allowed = [
+        connection.name
+        for connection in settings.functions.places
+        if connection.is_for(event.function.third_party_id)
+    ]
     unknown = set(event.configuration.connections) - {FUNCTIONS, *allowed}
     if not unknown or settings.environment == "local":
         return []
-    known = ", ".join([FUNCTIONS, *allowed])
+    available = ", ".join([FUNCTIONS, *allowed])
     return [
-        f"spec.connections: unknown connection {', '.join(sorted(unknown))}; available: {known}; an "
+        f"spec.connections: unknown connection {', '.join(sorted(unknown))}; available: {available}; an "
         "operator can add connections with functionConnections in the environment's stack"
     ]
 

@@ -1,6 +1,6 @@
-"""Approval gates: which rules a plan trips, and how an event waits for approval. Pure.
+"""The rules of approval gates: plan IDs, which gates a plan trips, and who may approve it. Pure.
 
-A pending approval is part of its function's record, with what the function was when it was planned.
+A pending approval is part of its function's record, along with a digest of the function when it was planned.
 """
 
 import datetime
@@ -12,20 +12,20 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.events.model import EventMeta, Reply, Sender
-from automation.functions.description import configuration
-from automation.functions.plan_summary import Line
+from automation.functions.description import describe_configuration
+from automation.functions.plan_summary import SummaryLine
 from automation.functions.plans import Demand, PendingApproval, Plan
 from automation.functions.replies import PLAN
-from automation.functions.state import BuildStatus, FunctionState, Handled
-from automation.functions.transition import SUPERSEDED, answered
+from automation.functions.state import BuildStatus, FunctionState, HandledEvent
+from automation.functions.transition import SUPERSEDED, record_handled
 from components.settings.approval_rules import Rule
 
-# The id of a plan: a digest of what its approver sees of the function, before and after.
+# A plan's ID is a digest of what its approver sees of the function, before and after.
 #
-# How the function is written into objects is no part of it, except for the rights and the demand that change,
-# by the end of the event's build at the latest. So a plan stays valid when a revision becomes ready, and when
-# another release of the service writes objects differently. The id need not be stored, and an event that
-# wants the same has the same id.
+# How the function is rendered into objects is not part of it, except for the permissions and resource demand
+# that change by the end of the event's build. A plan therefore stays valid when a revision becomes ready, and
+# when another release renders objects differently. The ID need not be stored, and an event that requests the
+# same change has the same ID.
 
 ID_PREFIX: Final = "plan-"
 _DIGITS: Final = 32
@@ -36,73 +36,74 @@ EXPIRED: Final = "expired"
 REJECTED: Final = "rejected"
 """The recorded status of an event whose plan was rejected."""
 
-REFUSED: Final = frozenset({EXPIRED, REJECTED})
-"""After such an event its plan's id stands for nothing: an equal event needs an approval of its own."""
+DECLINED_STATUSES: Final = frozenset({EXPIRED, REJECTED})
+"""After such an event, its plan ID is invalid. An identical event needs a new approval."""
 
-_BASIS: Final = "function-"
-"""Prefix of `basis`; the releases before recorded the stack's version in its place."""
+_BASIS_PREFIX: Final = "function-"
+"""Prefix of `basis_digest`. Earlier releases recorded the stack's version instead."""
 
 
-def basis(state: FunctionState) -> str:
+def basis_digest(state: FunctionState) -> str:
     """Return a digest of the function that a plan starts from."""
-    return _BASIS + _digest(_seen(state))
+    return _BASIS_PREFIX + _digest(_approver_view(state))
 
 
-def is_basis(text: str) -> bool:
-    """Whether a text is from `basis`."""
-    return text.startswith(_BASIS)
+def is_basis_digest(text: str) -> bool:
+    """Whether a string is a result of `basis_digest`."""
+    return text.startswith(_BASIS_PREFIX)
 
 
 def plan_ids(
     before: FunctionState, after: FunctionState, plan: Plan, code: object, canary: Sequence[int] = ()
 ) -> tuple[str, str]:
-    """Return the id of the plan that leads from one state to the other, and the one that 0.1.0 gave it.
+    """Return the ID of the plan between two states, and the ID that 0.1.0 gave it.
 
-    That one is the same for functions that are alike, so nothing new is stored by it.
-
-    `code` is what the event builds, as JSON; None: nothing. The hash of its context is not compared, because
-    that has the platform's own files as well. `canary` are the shares that the event sets.
+    The 0.1.0 ID is the same for similar functions, so nothing new is stored under it. `code` is what the
+    event builds, as JSON, or None. The hash of its context is not used, because the context also contains the
+    platform's own files. `canary` are the traffic steps that the event sets.
     """
-    wanted = _seen(after)
+    desired = _approver_view(after)
     if code is not None:
-        wanted = {**wanted, "image": None, "building": code}
-    shares = _share(after) if _promotes(before, after) else list(canary)
-    seen = [_seen(before), wanted, shares, *_affected(plan)]
-    return ID_PREFIX + _digest([str(before.function), *seen]), ID_PREFIX + _digest(seen)
+        desired = {**desired, "image": None, "building": code}
+    shares = _traffic_percent(after) if _promotes(before, after) else list(canary)
+    contents = [_approver_view(before), desired, shares, *_permission_and_demand_changes(plan)]
+    return ID_PREFIX + _digest([str(before.function), *contents]), ID_PREFIX + _digest(contents)
 
 
-def end_digest(ended: FunctionState, canary: Sequence[int], plan: Plan) -> str:
-    """Return a digest of what an approver sees of a build's end, equal before the build and after it.
+def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan) -> str:
+    """Return a digest of what an approver sees of a build's outcome. The build does not change it.
 
-    `ended` is the state then, to which `plan` leads, and `canary` are the shares set for its deployment.
+    `ended` is the state after the build, to which `plan` leads. `canary` are the traffic steps of its
+    deployment.
     """
     return _digest(
         [
             ended.deployment.content_hash if ended.deployment else None,
-            configuration(ended.configuration),
+            describe_configuration(ended.configuration),
             list(canary),
-            *_affected(plan),
+            *_permission_and_demand_changes(plan),
             sorted(f"{step.op} {step.type} {step.name}" for step in plan.steps if step.removes),
         ]
     )
 
 
-def _affected(plan: Plan) -> list[Any]:
-    """Return the rights and the demand that change."""
-    costs = [found and (found.cores, found.gib) for found in plan.instances]
+def _permission_and_demand_changes(plan: Plan) -> list[Any]:
+    costs = [demand and (demand.cores, demand.gib) for demand in plan.instances]
     return [[list(map(str, side)) for side in plan.rights], costs if costs[0] != costs[1] else None]
 
 
-def _seen(state: FunctionState) -> dict[str, Any]:
+def _approver_view(state: FunctionState) -> dict[str, Any]:
     build, deployment = state.build, state.deployment
     return {
         "deleted": state.deleted_at is not None,
         "image": deployment.image if deployment else None,
         "building": build.content_hash if build and build.is_live else None,
-        "configuration": configuration(state.configuration),
+        "configuration": describe_configuration(state.configuration),
         "handler": state.handler or None,
-        "refused": next((one.id for one in reversed(state.handled) if one.status in REFUSED), None),
-        # Ids of earlier releases know no Jobs.
+        "refused": next(
+            (handled.id for handled in reversed(state.handled) if handled.status in DECLINED_STATUSES), None
+        ),
+        # IDs from earlier releases do not include Jobs.
         **({"jobs": vars(state.jobs)} if state.jobs else {}),
     }
 
@@ -110,10 +111,10 @@ def _seen(state: FunctionState) -> dict[str, Any]:
 def _promotes(before: FunctionState, after: FunctionState) -> bool:
     """Whether only the share of the newest revision changes."""
     numbers = [state.deployment.number if state.deployment else 0 for state in (before, after)]
-    return numbers[0] == numbers[1] and _share(before) != _share(after)
+    return numbers[0] == numbers[1] and _traffic_percent(before) != _traffic_percent(after)
 
 
-def _share(state: FunctionState) -> int:
+def _traffic_percent(state: FunctionState) -> int:
     return state.rollout.percent if state.rollout else 100
 
 
@@ -124,13 +125,13 @@ def _digest(contents: object) -> str:
 PARKED: Final = "parked"
 """The reply status of an event that waits for approval."""
 
-_SHOWN: Final = 20
-"""Steps, rights and lines of a plan that are recorded, 20 of each; the reply lists all."""
+_MAX_RECORDED_ITEMS: Final = 20
+"""Maximum number of a plan's steps, permissions and summary lines to record. The reply lists all."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Ending:
-    """The end of a pending approval whose event is not carried out."""
+class ApprovalOutcome:
+    """How a pending approval ends if its event is not applied."""
 
     status: str = REJECTED
     reason: str = ""
@@ -146,38 +147,44 @@ def matching_rules(rules: Iterable[Rule], plan: Plan) -> tuple[str, ...]:
 def _trips(rule: Rule, plan: Plan) -> bool:
     steps = (step for step in plan.steps if not rule.kinds or step.kind in rule.kinds)
     counted = [step for step in steps if step.op in rule.steps]
-    strands = rule.runs_above is None or sum(plan.runs.values()) > rule.runs_above
+    strands_runs = rule.runs_above is None or sum(plan.runs.values()) > rule.runs_above
     count = len(counted) + (plan.changes_jobs and not rule.kinds and "update" in rule.steps)
     widens = bool(plan.rights[0]) or not rule.rights_widened
-    harms = rule.calls_differ_above is None or plan.harmed > rule.calls_differ_above
-    return count > rule.more_than and widens and strands and harms and _demands(rule, plan)
+    changes_responses = rule.calls_differ_above is None or plan.harmed > rule.calls_differ_above
+    return (
+        count > rule.more_than
+        and widens
+        and strands_runs
+        and changes_responses
+        and _exceeds_demand_limits(rule, plan)
+    )
 
 
-def _demands(rule: Rule, plan: Plan) -> bool:
-    """Check that the function may use more than the rule's limits, and more than before.
+def _exceeds_demand_limits(rule: Rule, plan: Plan) -> bool:
+    """Return whether the function may use more than the rule's limits, and more than before.
 
-    So an approved amount needs no new approval with every build.
+    An approved amount therefore needs no new approval with every build.
     """
-    before, after = (found or Demand() for found in plan.demand)
+    before, after = (demand or Demand() for demand in plan.demand)
     limits = (
         (rule.cores_above, before.cores, after.cores),
         (rule.gib_above, before.gib, after.gib),
         (rule.monthly_usd_above, before.monthly_usd, after.monthly_usd),
     )
-    return all(limit is None or now > max(limit, once) for limit, once, now in limits)
+    return all(limit is None or new > max(limit, old) for limit, old, new in limits)
 
 
-def park(
+def new_pending_approval(
     meta: EventMeta,
     plan: Plan,
     plan_id: str,
     rules: tuple[str, ...],
     now: datetime.datetime,
     seconds: int,
-    summary: Iterable[Line] = (),
+    summary: Iterable[SummaryLine] = (),
 ) -> PendingApproval:
     """Return the pending approval of an event; it expires after `seconds`."""
-    summary = sorted(summary, key=lambda line: not line.attention)  # lists have room for the beginning
+    summary = sorted(summary, key=lambda line: not line.attention)  # lists show only the first lines
     return PendingApproval(
         source=meta.source,
         id=meta.id,
@@ -191,71 +198,74 @@ def park(
         base_version=plan.version,
         changes=plan.counts,
         steps=_steps(plan),
-        rights_gained=tuple(map(str, plan.rights[0][:_SHOWN])),
+        rights_gained=tuple(map(str, plan.rights[0][:_MAX_RECORDED_ITEMS])),
         by=meta.sender.name if meta.sender else "",
         senders=meta.sender.also if meta.sender else (),
-        summary=tuple(f"{line.about}: {line.text}" for line in summary)[:_SHOWN],
+        summary=tuple(f"{line.about}: {line.text}" for line in summary)[:_MAX_RECORDED_ITEMS],
     )
 
 
-def joined(parked: PendingApproval, other: PendingApproval) -> PendingApproval:
-    """Return an approval that those may not give either who sent the event of the other one."""
-    new = {other.by, *other.senders} - {"", parked.by, *parked.senders}
-    return replace(parked, senders=(*parked.senders, *sorted(new))) if new else parked
+def merge_senders(pending: PendingApproval, other: PendingApproval) -> PendingApproval:
+    """Return an approval that the other approval's senders may not grant either."""
+    new_senders = {other.by, *other.senders} - {"", pending.by, *pending.senders}
+    return replace(pending, senders=(*pending.senders, *sorted(new_senders))) if new_senders else pending
 
 
 def _steps(plan: Plan) -> tuple[str, ...]:
-    return tuple(f"{step.op} {step.type} {step.name}" for step in plan.steps[:_SHOWN])
+    return tuple(f"{step.op} {step.type} {step.name}" for step in plan.steps[:_MAX_RECORDED_ITEMS])
 
 
-def is_as_parked(parked: PendingApproval, meta: EventMeta, plan: Plan) -> bool:
-    """Whether an event has the plan that an earlier release parked it with, as far as that was recorded.
+def matches_legacy_approval(pending: PendingApproval, meta: EventMeta, plan: Plan) -> bool:
+    """Whether an event has the plan that an earlier release recorded for approval.
 
-    Those releases made ids of the objects as they wrote them, which cannot be computed any more. They planned
-    no further than the event itself, as `plan` has to, and did not count Secrets in variables as rights.
+    Those releases derived IDs from the rendered objects, which can no longer be reproduced. They planned no
+    further than the event itself, so `plan` must not either. They did not count Secrets in variables as
+    permissions.
     """
-    if is_basis(parked.base_version) or parked.outdated:
+    if is_basis_digest(pending.base_version) or pending.outdated:
         return False
     event = (meta.plan_id, meta.source, meta.id, meta.type)
-    same = event == (parked.plan_id, parked.source, parked.id, parked.type)
+    is_same_event = event == (pending.plan_id, pending.source, pending.id, pending.type)
     rights = [str(right) for right in plan.rights[0] if not right.configured]
     # Recording a state may reorder the stack's resources, and with them the steps.
-    recorded = (dict(parked.changes), sorted(parked.steps), list(parked.rights_gained))
-    return same and recorded == (plan.counts, sorted(_steps(plan)), rights[:_SHOWN])
+    recorded = (dict(pending.changes), sorted(pending.steps), list(pending.rights_gained))
+    return is_same_event and recorded == (plan.counts, sorted(_steps(plan)), rights[:_MAX_RECORDED_ITEMS])
 
 
-def refusal(sender: Sender, plan_id: str, waiting: PendingApproval | None, rules: tuple[str, ...]) -> str:
-    """Return why a token's holder may not approve a plan; empty if it may.
+def denial_reason(
+    sender: Sender, plan_id: str, pending: PendingApproval | None, rules: tuple[str, ...]
+) -> str:
+    """Return why a sender may not approve a plan, or an empty string.
 
-    `waiting` is the plan if it waits for approval. `rules` are those that it trips and could wait for, so
-    that a plan from a dry run cannot bypass a gate.
+    `pending` is the plan if it is pending approval. `rules` are the gates that it trips, so that a plan from
+    a dry run cannot bypass them.
     """
-    if waiting is None and rules:
+    if pending is None and rules:
         names = ", ".join(rules)
         return (
             f"{plan_id} requires approval (gates: {names}); send the event without planid so that "
             "another sender can approve it"
         )
-    if waiting is None:
-        why = f"this token lacks the deploy permission, and {plan_id} is not pending approval"
-        return "" if sender.deploys else why
+    if pending is None:
+        reason = f"this token lacks the deploy permission, and {plan_id} is not pending approval"
+        return "" if sender.deploys else reason
     if not sender.approves:
         return f"this token lacks the approve permission, and {plan_id} is pending approval"
-    if are_one_person((sender.name, *sender.also), (waiting.by, *waiting.senders)):
+    if is_same_person((sender.name, *sender.also), (pending.by, *pending.senders)):
         return f"{plan_id} must be approved by another sender: {sender.name} requested the change"
     return ""
 
 
-def are_one_person(some: Iterable[str], others: Iterable[str]) -> bool:
-    """Whether two lists of names have a person in common; an empty name is nobody's.
+def is_same_person(names: Iterable[str], others: Iterable[str]) -> bool:
+    """Whether two lists of names have a person in common. An empty name matches nobody.
 
-    Names differ by the way that people signed in: a token's name, or an address.
-    Case, spaces at the ends and the ways to write a character in Unicode do not count.
+    A person's name depends on how they signed in: it is a token's name or an address. Case, surrounding
+    spaces and Unicode normalization are ignored.
     """
-    return not set(map(_form, some)).isdisjoint({_form(name) for name in others} - {""})
+    return not set(map(_normalize_name, names)).isdisjoint({_normalize_name(name) for name in others} - {""})
 
 
-def _form(name: str) -> str:
+def _normalize_name(name: str) -> str:
     folded = unicodedata.normalize("NFKC", name).casefold()
     return unicodedata.normalize("NFKC", folded).strip()
 
@@ -265,107 +275,116 @@ def with_expiry(state: FunctionState, now: datetime.datetime) -> FunctionState:
 
     Every reader computes this from the time; the stack's record follows with its next update.
     """
-    parked = state.parked
-    if parked is None or now < parked.expires_at:
+    pending = state.parked
+    if pending is None or now < pending.expires_at:
         return state
-    return _ended(state, parked, Ending(status=EXPIRED), parked.expires_at, now)
+    return _close_approval(state, pending, ApprovalOutcome(status=EXPIRED), pending.expires_at, now)
 
 
-def rejected(state: FunctionState, plan_id: str, ending: Ending, now: datetime.datetime) -> FunctionState:
+def with_rejection(
+    state: FunctionState, plan_id: str, outcome: ApprovalOutcome, now: datetime.datetime
+) -> FunctionState:
     """Return the state with the plan rejected; unchanged if the plan does not wait for approval."""
-    parked = state.parked
-    return state if parked is None or parked.plan_id != plan_id else _ended(state, parked, ending, now, now)
+    pending = state.parked
+    return (
+        state
+        if pending is None or pending.plan_id != plan_id
+        else _close_approval(state, pending, outcome, now, now)
+    )
 
 
-def _ended(
+def _close_approval(
     state: FunctionState,
-    parked: PendingApproval,
-    ending: Ending,
+    pending: PendingApproval,
+    outcome: ApprovalOutcome,
     at: datetime.datetime,
     now: datetime.datetime,
 ) -> FunctionState:
     """Return the state with the pending approval recorded as a handled event."""
-    handled = Handled(
-        source=parked.source,
-        id=parked.id,
-        type=parked.type,
+    handled = HandledEvent(
+        source=pending.source,
+        id=pending.id,
+        type=pending.type,
         at=at,
-        status=ending.status,
-        fields={"plan_id": parked.plan_id, **({"rejected_by": ending.by} if ending.by else {})},
-        reason=ending.reason,
+        status=outcome.status,
+        fields={"plan_id": pending.plan_id, **({"rejected_by": outcome.by} if outcome.by else {})},
+        reason=outcome.reason,
     )
-    waits = None if state.parked == parked else state.parked
-    return answered(replace(state, parked=waits), [handled], now)
+    remaining = None if state.parked == pending else state.parked
+    return record_handled(replace(state, parked=remaining), [handled], now)
 
 
-def replaced(before: FunctionState, decided: FunctionState) -> PendingApproval | None:
-    """Return the pending approval whose place another event has taken."""
-    was, waits = before.parked, decided.parked
-    if was is None or (waits and (was.source, was.id) == (waits.source, waits.id)):
+def superseded_approval(before: FunctionState, decided: FunctionState) -> PendingApproval | None:
+    """Return the pending approval that another event has superseded, if any."""
+    previous, current = before.parked, decided.parked
+    if previous is None or (current and (previous.source, previous.id) == (current.source, current.id)):
         return None
-    return None if _is_carried_out(was, decided) else was
+    return None if _has_taken_effect(previous, decided) else previous
 
 
-def _is_carried_out(parked: PendingApproval, decided: FunctionState) -> bool:
-    """Return whether the event itself has taken effect, as it does once no rule holds it any more."""
+def _has_taken_effect(pending: PendingApproval, decided: FunctionState) -> bool:
+    """Return whether the event itself has taken effect, as it does once no gate applies to it."""
     return any(
-        (one.source, one.id) == (parked.source, parked.id) and one.status != SUPERSEDED
-        for one in decided.handled
+        (handled.source, handled.id) == (pending.source, pending.id) and handled.status != SUPERSEDED
+        for handled in decided.handled
     )
 
 
-def after(before: FunctionState, decided: FunctionState, now: datetime.datetime) -> FunctionState:
+def update_pending_approval(
+    before: FunctionState, decided: FunctionState, now: datetime.datetime
+) -> FunctionState:
     """Update the pending approval after a decision.
 
-    An event that is as new takes its place. It is outdated while the function is another than in its plan.
+    An event that is at least as new supersedes it. It is outdated while the function differs from the one in
+    its plan.
     """
-    parked, desired_at = decided.parked, decided.desired_at
-    if parked is None or decided == before:
+    pending, desired_at = decided.parked, decided.desired_at
+    if pending is None or decided == before:
         return decided
-    if was := replaced(before, decided):
-        by = f"superseded by {parked.type} {parked.id}, which is pending approval"
-        return _ended(decided, was, Ending(status=SUPERSEDED, reason=by), now, now)
-    if desired_at != before.desired_at and desired_at is not None and desired_at >= parked.time:
-        if _is_carried_out(parked, decided):
+    if previous := superseded_approval(before, decided):
+        reason = f"superseded by {pending.type} {pending.id}, which is pending approval"
+        return _close_approval(decided, previous, ApprovalOutcome(status=SUPERSEDED, reason=reason), now, now)
+    if desired_at != before.desired_at and desired_at is not None and desired_at >= pending.time:
+        if _has_taken_effect(pending, decided):
             return replace(decided, parked=None)
-        by = f"superseded by {decided.handled[-1].type} {decided.handled[-1].id}"
-        return _ended(decided, parked, Ending(status=SUPERSEDED, reason=by), now, now)
-    wanted = basis(decided)
-    if is_basis(parked.base_version):
-        outdated = wanted != parked.base_version
+        reason = f"superseded by {decided.handled[-1].type} {decided.handled[-1].id}"
+        return _close_approval(decided, pending, ApprovalOutcome(status=SUPERSEDED, reason=reason), now, now)
+    digest = basis_digest(decided)
+    if is_basis_digest(pending.base_version):
+        outdated = digest != pending.base_version
     else:
-        outdated = parked.outdated or wanted != basis(before)
-    return replace(decided, parked=replace(parked, outdated=outdated))
+        outdated = pending.outdated or digest != basis_digest(before)
+    return replace(decided, parked=replace(pending, outdated=outdated))
 
 
 def with_approval(decided: FunctionState, approved: str) -> FunctionState:
-    """Return the state with what was approved of its build's end, which counts until the function runs that.
+    """Return the state with the approved build outcome, which is valid until it is deployed.
 
-    So a build that failed may be repeated.
+    A failed build may therefore be retried without a new approval.
     """
     build = decided.build
-    kept = (approved or decided.approved) if build and build.status is not BuildStatus.SUCCEEDED else ""
-    return decided if kept == decided.approved else replace(decided, approved=kept)
+    digest = (approved or decided.approved) if build and build.status is not BuildStatus.SUCCEEDED else ""
+    return decided if digest == decided.approved else replace(decided, approved=digest)
 
 
-def superseded_reply(parked: PendingApproval | None, meta: EventMeta) -> Reply | None:
+def superseded_reply(pending: PendingApproval | None, meta: EventMeta) -> Reply | None:
     """Return the reply to an event that is older than the one that waits for approval; else None."""
-    if parked is None or (parked.source, parked.id) == (meta.source, meta.id):
+    if pending is None or (pending.source, pending.id) == (meta.source, meta.id):
         return None
-    if meta.time is None or meta.time >= parked.time:
+    if meta.time is None or meta.time >= pending.time:
         return None
-    message = f"a newer event ({parked.id}, {parked.time.isoformat()}) is pending approval"
-    return Reply(status="skipped", message=message, fields={"event_id": meta.id, "plan_id": parked.plan_id})
+    message = f"a newer event ({pending.id}, {pending.time.isoformat()}) is pending approval"
+    return Reply(status="skipped", message=message, fields={"event_id": meta.id, "plan_id": pending.plan_id})
 
 
-def answer(planned: Reply, parked: PendingApproval) -> Reply:
+def pending_reply(planned: Reply, pending: PendingApproval) -> Reply:
     """Return the reply to an event that waits for approval: its plan, the rules it trips and its expiry."""
-    shown = parked.as_json()
-    gates, expires_at = shown["gates"], shown["expires_at"]
-    names = ", ".join(parked.rules)
+    document = pending.as_json()
+    gates, expires_at = document["gates"], document["expires_at"]
+    names = ", ".join(pending.rules)
     message = (
-        f"{parked.type} is pending approval (gates: {names}); to approve it, resend it with planid "
-        f"{parked.plan_id} before {expires_at}"
+        f"{pending.type} is pending approval (gates: {names}); to approve it, resend it with planid "
+        f"{pending.plan_id} before {expires_at}"
     )
     fields = {**planned.fields, "gates": gates, "expires_at": expires_at}
     return Reply(status=PARKED, message=message, fields=fields, kind=PLAN)

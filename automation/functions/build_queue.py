@@ -1,10 +1,10 @@
-"""Build queue of an environment: its limits, and the order in which waiting builds start. Pure.
+"""An environment's build queue: its limits, and the order in which queued builds start. Pure.
 
-The third party with the fewest running builds is next, so that five hundred builds of one do not delay the
-others. Among equals, the build that has waited longest is next. A priority adds to the waiting time or
-reduces it, so a build of low priority starts in the end, too.
+The tenant with the fewest running builds goes next, so that one tenant's 500 builds do not delay the others.
+Among equals, the build that has waited longest goes next. A priority adds to or subtracts from the waiting
+time, so a low-priority build eventually starts too.
 
-A burst may pass the limit of waiting builds for 5 seconds. `GET /functions/…` shows a build's place under
+A burst may exceed the limit of queued builds for 5 seconds. `GET /functions/…` shows a build's position under
 `build.queue`.
 """
 
@@ -16,7 +16,7 @@ from functools import cached_property
 from typing import Final
 
 from automation.events.model import FunctionId, Priority
-from automation.settings import Limits
+from automation.settings import BuildLimits
 
 _HEAD_START: Final[Mapping[str, datetime.timedelta]] = {
     Priority.LOW: datetime.timedelta(minutes=-15),
@@ -41,7 +41,7 @@ class BuildJob:
 
     @property
     def rank(self) -> tuple[datetime.datetime, str]:
-        """Sort key among third parties with equally many running builds; the smallest goes first."""
+        """Sort key among tenants with equally many running builds. The smallest goes first."""
         return self.since - _HEAD_START.get(self.priority, datetime.timedelta(0)), self.name
 
 
@@ -50,39 +50,41 @@ class BuildQueue:
     """All running and waiting builds of an environment, and its limits."""
 
     jobs: tuple[BuildJob, ...] = ()
-    limits: Limits
+    limits: BuildLimits
     what: str = "builds"
-    """What the Jobs are, for texts."""
+    """What the Jobs are called in messages."""
 
     @cached_property
     def running(self) -> Counter[str]:
-        """Number of running builds by third party."""
+        """Number of running builds by tenant."""
         return Counter(job.function.third_party_id for job in self.jobs if not job.waits)
 
     @cached_property
     def waiting(self) -> Counter[str]:
-        """Number of waiting builds by third party."""
+        """Number of queued builds by tenant."""
         return Counter(job.function.third_party_id for job in self.jobs if job.waits)
 
     @cached_property
     def order(self) -> tuple[BuildJob, ...]:
         """Waiting builds in the order in which they will start, if no build is added or ends."""
-        return tuple(_in_turn(self.jobs, self.running))
+        return tuple(_in_start_order(self.jobs, self.running))
 
-    def has_room(self, third_party_id: str, *, small: bool = False) -> bool:
-        """Return whether a new build of a third party could start at once, with no other ahead of it.
+    def has_capacity(self, third_party_id: str, *, small: bool = False) -> bool:
+        """Return whether a tenant's new build could start at once, with no other ahead of it.
 
-        A small one, which only replaces an image's code, takes a second or two and little of a node. It
-        passes those that wait, and there may be as many again of them.
+        A small build only replaces an image's code, and takes a second or two and few resources. It bypasses
+        queued builds, and its limits are doubled.
         """
         if small:
-            own, everybody = self.running[third_party_id], self.running.total()
-            return _below(everybody, 2 * self.limits.running) and _below(own, 2 * self.limits.third_party)
+            tenant_count, total = self.running[third_party_id], self.running.total()
+            return _below(total, 2 * self.limits.running) and _below(
+                tenant_count, 2 * self.limits.third_party
+            )
         ahead = self.running[third_party_id] + self.waiting[third_party_id]
-        everybody = self.running.total() + self.waiting.total()
-        return _below(everybody, self.limits.running) and _below(ahead, self.limits.third_party)
+        total = self.running.total() + self.waiting.total()
+        return _below(total, self.limits.running) and _below(ahead, self.limits.third_party)
 
-    def place(self, job_name: str) -> Mapping[str, int] | None:
+    def position(self, job_name: str) -> Mapping[str, int] | None:
         """Return a waiting build's position, from 1, with the queue's counts; None if it does not wait."""
         names = [job.name for job in self.order]
         if job_name not in names:
@@ -94,47 +96,47 @@ class BuildQueue:
             "limit": self.limits.running,
         }
 
-    def refusal(self, third_party_id: str) -> str | None:
-        """Return the reason why the queue takes no further build of a third party; None if it does."""
-        own, everybody = self.waiting[third_party_id], self.waiting.total()
+    def rejection_reason(self, third_party_id: str) -> str | None:
+        """Return why the queue accepts no more builds of a tenant, or None."""
+        tenant_count, total = self.waiting[third_party_id], self.waiting.total()
         counts = f"running {self.what}: {self.running.total()} (limit {self.limits.running})"
-        if not _below(own, self.limits.third_party_waiting):
-            whose = (
-                f"queued {self.what} of tenant {third_party_id}: {own} (limit "
+        if not _below(tenant_count, self.limits.third_party_waiting):
+            tenant_summary = (
+                f"queued {self.what} of tenant {third_party_id}: {tenant_count} (limit "
                 f"{self.limits.third_party_waiting})"
             )
-            return f"the queue is full: {whose}; {counts}; retry later"
-        if not _below(everybody, self.limits.waiting):
-            allowed = f"queued {self.what}: {everybody} (limit {self.limits.waiting})"
-            return f"the queue is full: {allowed}; {counts}; retry later"
+            return f"the queue is full: {tenant_summary}; {counts}; retry later"
+        if not _below(total, self.limits.waiting):
+            total_summary = f"queued {self.what}: {total} (limit {self.limits.waiting})"
+            return f"the queue is full: {total_summary}; {counts}; retry later"
         return None
 
-    def admissible(self, passed_over: Container[str] = ()) -> tuple[BuildJob, ...]:
-        """Return the waiting builds that may start now, in order, without the Jobs in `passed_over`."""
+    def admissible(self, skipped: Container[str] = ()) -> tuple[BuildJob, ...]:
+        """Return the queued builds that may start now, in order, except the Jobs in `skipped`."""
         running = Counter(self.running)
-        begun: list[BuildJob] = []
+        admitted: list[BuildJob] = []
         for job in self.order:
-            third_party = job.function.third_party_id
+            tenant = job.function.third_party_id
             if not _below(running.total(), self.limits.running):
                 break
-            if job.name not in passed_over and _below(running[third_party], self.limits.third_party):
-                running[third_party] += 1
-                begun.append(job)
-        return tuple(begun)
+            if job.name not in skipped and _below(running[tenant], self.limits.third_party):
+                running[tenant] += 1
+                admitted.append(job)
+        return tuple(admitted)
 
 
 def _below(count: int, limit: int) -> bool:
     return not limit or count < limit
 
 
-def _in_turn(jobs: Iterable[BuildJob], running: Mapping[str, int]) -> Iterator[BuildJob]:
+def _in_start_order(jobs: Iterable[BuildJob], running: Mapping[str, int]) -> Iterator[BuildJob]:
     """Yield waiting builds in the order in which they start; a yielded build counts as running."""
-    begun, waiting = Counter(running), defaultdict[str, deque[BuildJob]](deque)
+    started, waiting = Counter(running), defaultdict[str, deque[BuildJob]](deque)
     for job in sorted((job for job in jobs if job.waits), key=lambda job: job.rank):
         waiting[job.function.third_party_id].append(job)
     while waiting:
-        third_party = min(waiting, key=lambda one: (begun[one], waiting[one][0].rank))
-        yield waiting[third_party].popleft()
-        begun[third_party] += 1
-        if not waiting[third_party]:
-            del waiting[third_party]
+        tenant = min(waiting, key=lambda name: (started[name], waiting[name][0].rank))
+        yield waiting[tenant].popleft()
+        started[tenant] += 1
+        if not waiting[tenant]:
+            del waiting[tenant]

@@ -1,4 +1,4 @@
-"""Transitions of builds: started, queued, cancelled, superseded, failed or rolled out. Pure."""
+"""State transitions of builds: started, queued, cancelled, superseded, failed or rolled out. Pure."""
 
 import datetime
 from dataclasses import replace
@@ -6,7 +6,11 @@ from typing import Final, TypeGuard
 
 from automation.errors import InvalidEvent, Saturated
 from automation.events import scan_policy
-from automation.events.configuration import MIXED, NEW, Configuration
+from automation.events.configuration import (
+    MIXED_EVENT_CONFIGURATION,
+    NEW_FUNCTION_CONFIGURATION,
+    Configuration,
+)
 from automation.events.model import (
     BuildCancel,
     BuildComplete,
@@ -19,7 +23,7 @@ from automation.events.scan_policy import Exposure
 from automation.functions import replies, reused_images, rollouts, setting_layers
 from automation.functions.replies import Decision
 from automation.functions.state import (
-    GIVEN_UP,
+    ABORTED_STATUSES,
     ApplyStack,
     Build,
     BuildAdmitted,
@@ -28,14 +32,14 @@ from automation.functions.state import (
     CodeRequest,
     Deployment,
     FunctionState,
+    ImageReuse,
     ImageScanned,
     Origin,
     PreparedBuild,
-    Reuse,
     StoreContext,
 )
 from automation.functions.transition import Transition
-from automation.source.image_layers import NOT_COMPILED, NOT_REPLACEABLE
+from automation.source.image_layers import EXIT_COMPILE_ERROR, EXIT_NOT_REPLACEABLE
 from components import naming
 from components.manifests.function_variables import RESERVED_IF_DURABLE, refusal
 from components.settings.scan import ScanSettings
@@ -43,11 +47,11 @@ from components.settings.scan import ScanSettings
 _RESULT_DELAY: Final = datetime.timedelta(minutes=5)
 """Time after a Job's deadline in which its result is still expected; covers all retries of the broker."""
 
-_CANCELLED: Final = 8
-_CANCELLED_FOR: Final = datetime.timedelta(hours=24)
+_MAX_CANCELLATIONS: Final = 8
+_CANCELLATION_TTL: Final = datetime.timedelta(hours=24)
 """Up to 8 cancellations are kept for 24 hours, for a build.start that arrives after its cancellation."""
 
-_MESSAGE_CHARACTERS: Final = 1000
+_MAX_MESSAGE_CHARACTERS: Final = 1000
 
 
 def code_request(transition: Transition) -> CodeRequest | None:
@@ -56,77 +60,82 @@ def code_request(transition: Transition) -> CodeRequest | None:
     Raises Saturated if the build queue is full, InvalidEvent for a retry without an earlier build.
     """
     request, state, event = transition.request, transition.state, transition.build_request
-    if transition.outdated or _cancelled_before(state, event):
+    if transition.outdated or _was_cancelled(state, event):
         return None
-    refusal = request.build_queue and request.build_queue.refusal(state.function.third_party_id)
-    if refusal and not (state.build and state.build.is_queued):  # the new build takes its place in the queue
-        raise Saturated(refusal)
+    rejection = request.build_queue and request.build_queue.rejection_reason(state.function.third_party_id)
+    # a new build may replace the function's queued one
+    if rejection and not (state.build and state.build.is_queued):
+        raise Saturated(rejection)
     running = state.deployment.handler if state.deployment else ""
     code = CodeRequest(event=event, handler=handler_of(event, state), running=running, last=state.build)
-    return _as_before(code, event, state) if isinstance(event, BuildStart) and event.retry else code
+    return _retry_code_request(code, event, state) if isinstance(event, BuildStart) and event.retry else code
 
 
-def start(transition: Transition) -> Decision:
+def start_build(transition: Transition) -> Decision:
     """Build the code, unless the same content is being built or runs already."""
     state, queue = transition.state, transition.request.build_queue
-    if _cancelled_before(state, transition.build_request):
+    if _was_cancelled(state, transition.build_request):
         return replies.cancelled_before(state, transition.meta)
     prepared = transition.request.build
     assert prepared is not None, "the code must be read before the decision"
-    state = replace(configured(transition, prepared.event), handler=prepared.named)
+    state = replace(apply_configuration(transition, prepared.event), handler=prepared.named)
     state = replace(
         state,
         wary=_with_hash(state.wary, prepared.content_hash, state),
         strict_wrappers=_with_hash(state.strict_wrappers, prepared.content_hash, state),
     )
-    if isinstance(prepared.event, BuildStart) and (lost := state.numbered(prepared.event.revision)):
-        state = replace(state, configuration=lost.configuration)
+    if isinstance(prepared.event, BuildStart) and (
+        rebuilt_revision := state.find_deployment(prepared.event.revision)
+    ):
+        state = replace(state, configuration=rebuilt_revision.configuration)
     build, running = state.build, state.deployment
-    tries = isinstance(prepared.event, FunctionDeploy) and prepared.event.tries
+    wants_replay_test = isinstance(prepared.event, FunctionDeploy) and prepared.event.tries
     if not prepared.event.force:
-        if _under_way(build, transition.now) and build.content_hash == prepared.content_hash:
-            answer = replies.queued if build.is_queued else replies.started
-            joined = replace(
-                state, build=_joined(build, prepared.event), canary=transition.canary or state.canary
+        if _is_in_progress(build, transition.now) and build.content_hash == prepared.content_hash:
+            make_reply = replies.queued if build.is_queued else replies.started
+            joined_state = replace(
+                state, build=_with_contexts(build, prepared.event), canary=transition.canary or state.canary
             )
-            joined = replace(joined, tried_build=build.job_name) if tries else joined
-            return transition.commit(joined, answer(state.function, build, joined=True))
+            joined_state = (
+                replace(joined_state, tried_build=build.job_name) if wants_replay_test else joined_state
+            )
+            return transition.commit(joined_state, make_reply(state.function, build, joined=True))
         if running and running.content_hash == prepared.content_hash:
-            kept = replace(state, build=given_up(build, transition.now))
-            return reconfigured(transition, kept, running, prepared.handler)
+            unchanged = replace(state, build=supersede(build, transition.now))
+            return reconfigure(transition, unchanged, running, prepared.handler)
     build = _new_build(transition, prepared)
     store = StoreContext(key=prepared.context_key)
-    is_full = queue and not queue.has_room(state.function.third_party_id)
-    answer = replies.queued if transition.request.waits and is_full else replies.started
+    is_full = queue and not queue.has_capacity(state.function.third_party_id)
+    make_reply = replies.queued if transition.request.waits and is_full else replies.started
     retried = isinstance(prepared.event, BuildStart) and prepared.event.retry
-    tried = build.job_name if tries or (retried and state.tries_build) else ""
+    tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""
     state = replace(
-        state, build=build, canary=state.canary if retried else transition.canary, tried_build=tried
+        state, build=build, canary=state.canary if retried else transition.canary, tried_build=tested_job
     )
-    state = reused_images.begun(state, prepared, transition.now)
-    said = answer(state.function, build, reuses=bool(state.reuse))
-    said = replies.with_notes(said, prepared, state.configuration, is_new=transition.state.is_gone)
-    return transition.commit(state, said, store)
+    state = reused_images.choose_build_method(state, prepared, transition.now)
+    reply = make_reply(state.function, build, reuses=bool(state.reuse))
+    reply = replies.with_notes(reply, prepared, state.configuration, is_new=transition.state.is_gone)
+    return transition.commit(state, reply, store)
 
 
-def begin(transition: Transition) -> Decision:
+def start_queued_build(transition: Transition) -> Decision:
     """Start a queued build. Changes nothing if the build was superseded, cancelled or started before."""
-    turn, state = transition.stimulus, transition.state
-    assert isinstance(turn, BuildAdmitted)
+    admission, state = transition.stimulus, transition.state
+    assert isinstance(admission, BuildAdmitted)
     build = state.build
-    if build is None or not build.is_queued or build.job_name != turn.job_name:
+    if build is None or not build.is_queued or build.job_name != admission.job_name:
         return Decision(state, ())
-    begun = replace(
+    running_build = replace(
         build,
         status=BuildStatus.RUNNING,
         started_at=transition.now,
-        lost_at=_lost_at(transition.now, turn.deadline_seconds),
+        lost_at=_lost_at(transition.now, admission.deadline_seconds),
     )
-    apply = ApplyStack(message=f"{turn.job_name}: started from the queue")
-    return Decision(replace(state, build=begun), (apply,))
+    apply = ApplyStack(message=f"{admission.job_name}: started from the queue")
+    return Decision(replace(state, build=running_build), (apply,))
 
 
-def cancel(transition: Transition) -> Decision:
+def cancel_build(transition: Transition) -> Decision:
     """Cancel the queued or running build, and remove its Job; the running function is not changed.
 
     Without such a build the cancellation is recorded: its build.start may arrive later.
@@ -134,45 +143,49 @@ def cancel(transition: Transition) -> Decision:
     event, state = transition.event(BuildCancel), transition.state
     build = state.build
     if build is None or not build.is_live or event.build_id not in (None, build.build_id):
-        return transition.commit(_forestalled(transition, event), replies.nothing_to_cancel(state.function))
-    message = event.reason[:_MESSAGE_CHARACTERS]
+        return transition.commit(
+            _record_early_cancellation(transition, event), replies.nothing_to_cancel(state.function)
+        )
+    message = event.reason[:_MAX_MESSAGE_CHARACTERS]
     cancelled = replace(build, status=BuildStatus.CANCELLED, completed_at=transition.now, message=message)
-    wanted = replace(state, desired_at=transition.time, build=cancelled)
-    return transition.commit(wanted, replies.cancelled(state, cancelled))
+    next_state = replace(state, desired_at=transition.time, build=cancelled)
+    return transition.commit(next_state, replies.cancelled(state, cancelled))
 
 
-def given_up(build: Build | None, now: datetime.datetime) -> Build | None:
-    """Return the build, superseded unless it has succeeded: nobody wants its content any more."""
+def supersede(build: Build | None, now: datetime.datetime) -> Build | None:
+    """Return the build as superseded, unless it has succeeded."""
     if build is None or not (build.is_live or build.status is BuildStatus.FAILED):
         return build
-    over = replace(build, status=BuildStatus.SUPERSEDED, completed_at=build.completed_at or now)
-    return replace(over, reason="", message="", log_tail="", pod_events=())
+    superseded = replace(build, status=BuildStatus.SUPERSEDED, completed_at=build.completed_at or now)
+    return replace(superseded, reason="", message="", log_tail="", pod_events=())
 
 
-def _joined(build: Build, event: BuildRequest) -> Build:
+def _with_contexts(build: Build, event: BuildRequest) -> Build:
     """Return the build with the scheduler contexts of another request for the same content."""
-    asked = event.contexts if isinstance(event, BuildStart) else ()
-    new = [context for context in asked if context not in build.contexts]
-    return replace(build, joined=(*build.joined, *new))
+    requested = event.contexts if isinstance(event, BuildStart) else ()
+    new_contexts = [context for context in requested if context not in build.contexts]
+    return replace(build, joined=(*build.joined, *new_contexts))
 
 
-def _under_way(build: Build | None, now: datetime.datetime) -> TypeGuard[Build]:
+def _is_in_progress(build: Build | None, now: datetime.datetime) -> TypeGuard[Build]:
     """Whether a build is queued, or runs and its result can still arrive."""
     return build is not None and build.is_live and not build.is_lost(now)
 
 
-def _as_before(code: CodeRequest, event: BuildStart, state: FunctionState) -> CodeRequest:
+def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionState) -> CodeRequest:
     """Return a retry's code, whose missing fields are taken from the build that it repeats."""
     build = state.build
     if build is None:
         raise InvalidEvent(f"{state.function} has no build to retry; send build.start")
-    if lost := state.numbered(event.revision):
-        if lost.build_id == build.build_id:
+    if rebuilt_revision := state.find_deployment(event.revision):
+        if rebuilt_revision.build_id == build.build_id:
             event = replace(event, language=build.language or None, runtime=build.runtime or None)
-        return replace(code, event=event, repeated=_build_of(lost, build))
+        return replace(code, event=event, repeated=_build_of(rebuilt_revision, build))
     if event.build_id not in (None, build.build_id):
-        said = f"build_id: {event.build_id!r} is not the latest build of {state.function}"
-        raise InvalidEvent(f"{said}; only the latest build, {build.build_id!r}, can be retried", public=said)
+        summary = f"build_id: {event.build_id!r} is not the latest build of {state.function}"
+        raise InvalidEvent(
+            f"{summary}; only the latest build, {build.build_id!r}, can be retried", public=summary
+        )
     is_same_language = event.language in (None, build.language)
     repeated = replace(
         event,
@@ -182,8 +195,8 @@ def _as_before(code: CodeRequest, event: BuildStart, state: FunctionState) -> Co
         language=event.language or build.language or None,
         runtime=event.runtime or (build.runtime if is_same_language else None) or None,
     )
-    elsewhere = event.source_bucket or event.source_prefix or not build.is_inline
-    return replace(code, event=repeated, repeated=None if elsewhere else build)
+    is_from_storage = event.source_bucket or event.source_prefix or not build.is_inline
+    return replace(code, event=repeated, repeated=None if is_from_storage else build)
 
 
 def _build_of(deployment: Deployment, latest: Build) -> Build:
@@ -196,29 +209,36 @@ def _build_of(deployment: Deployment, latest: Build) -> Build:
     )
 
 
-def _forestalled(transition: Transition, event: BuildCancel) -> FunctionState:
+def _record_early_cancellation(transition: Transition, event: BuildCancel) -> FunctionState:
     """Return the state with the cancellation recorded for a build.start that arrives later."""
     state = transition.state
     if event.build_id is None:
         return replace(state, desired_at=transition.time)  # earlier requests are outdated from now on
-    known = [one for one in state.cancelled if transition.now - one.at < _CANCELLED_FOR]
-    one = Cancellation(build_id=event.build_id, at=transition.time)
-    return replace(state, cancelled=(*known, one)[-_CANCELLED:])
+    recent = [
+        cancellation
+        for cancellation in state.cancelled
+        if transition.now - cancellation.at < _CANCELLATION_TTL
+    ]
+    earlier = Cancellation(build_id=event.build_id, at=transition.time)
+    return replace(state, cancelled=(*recent, earlier)[-_MAX_CANCELLATIONS:])
 
 
-def _cancelled_before(state: FunctionState, event: BuildRequest) -> bool:
+def _was_cancelled(state: FunctionState, event: BuildRequest) -> bool:
     if isinstance(event, BuildStart) and event.retry:
         return False  # a retry names the build that it repeats
-    asked, build_id = event.meta.time, _build_id(event)
-    return any(one.build_id == build_id and (asked is None or asked <= one.at) for one in state.cancelled)
+    requested_at, build_id = event.meta.time, _build_id(event)
+    return any(
+        cancellation.build_id == build_id and (requested_at is None or requested_at <= cancellation.at)
+        for cancellation in state.cancelled
+    )
 
 
 def _build_id(event: BuildRequest) -> str:
     return event.build_id or f"build-{naming.digest(event.meta.source, event.meta.id)}"
 
 
-def _lost_at(began: datetime.datetime, deadline_seconds: int) -> datetime.datetime:
-    return began + datetime.timedelta(seconds=deadline_seconds) + _RESULT_DELAY
+def _lost_at(started_at: datetime.datetime, deadline_seconds: int) -> datetime.datetime:
+    return started_at + datetime.timedelta(seconds=deadline_seconds) + _RESULT_DELAY
 
 
 def _failing_since(latest: Build | None) -> datetime.datetime | None:
@@ -226,10 +246,13 @@ def _failing_since(latest: Build | None) -> datetime.datetime | None:
     return latest.failing_since if latest and latest.status is not BuildStatus.SUCCEEDED else None
 
 
-def _with_hash(hashes: tuple[str, ...], prepared: str, state: FunctionState) -> tuple[str, ...]:
+def _with_hash(hashes: tuple[str, ...], new_hash: str, state: FunctionState) -> tuple[str, ...]:
     """Return content hashes with that of a new build context, without those that cannot run any more."""
     needed = state.content_hashes | ({state.build.content_hash} if state.build else set())
-    return (*(one for one in hashes if one in needed and one != prepared), prepared)
+    return (
+        *(content_hash for content_hash in hashes if content_hash in needed and content_hash != new_hash),
+        new_hash,
+    )
 
 
 def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
@@ -265,137 +288,141 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
         return replace(
             build, started_at=transition.now, lost_at=_lost_at(transition.now, prepared.deadline_seconds)
         )
-    older = transition.state.build
+    previous = transition.state.build
     # A newer build of the function takes the queued one's place, so that a correction costs no waiting time.
-    since = older.queued_at if older and older.is_queued else transition.now
+    since = previous.queued_at if previous and previous.is_queued else transition.now
     return replace(build, status=BuildStatus.QUEUED, queued_at=since)
 
 
-# Results of builds: their images are rolled out or refused, and failures recorded.
+# Build results: rolls out or rejects their images, and records failures.
 
 
-def refuse_unscanned(policy: ScanSettings, scan: scan_policy.Scan | None, image: str) -> None:
-    """Raise InvalidEvent if the scan policy refuses an image that was built elsewhere."""
-    refused = scan_policy.refusal(policy, scan)
-    if refused:
+def reject_unscanned_image(policy: ScanSettings, scan: scan_policy.Scan | None, image: str) -> None:
+    """Raise InvalidEvent if the scan policy blocks an image that was built elsewhere."""
+    rejection = scan_policy.check_scan(policy, scan)
+    if rejection:
         raise InvalidEvent(
-            f"{image}: {refused.message}; build the image on the platform, or set scanMissing to allow"
+            f"{image}: {rejection.message}; build the image on the platform, or set scanMissing to allow"
         )
 
 
-_LOG_CHARACTERS: Final = 4096
+_MAX_LOG_CHARACTERS: Final = 4096
 
 
-def succeed(transition: Transition) -> Decision:
+def complete_build(transition: Transition) -> Decision:
     """Roll out the image of the current build, or one that was built elsewhere."""
     event, state = transition.event(BuildComplete), transition.state
-    build = _reported(state, event)
-    if build is None and not identified(event):
-        return _adopt(transition, event)
-    if build is None or build.status in GIVEN_UP:
-        return late(transition)
+    build = _matching_build(state, event)
+    if build is None and not names_build(event):
+        return _adopt_prebuilt_image(transition, event)
+    if build is None or build.status in ABORTED_STATUSES:
+        return skip_late_result(transition)
     if build.status is BuildStatus.SUCCEEDED:
         return replies.already_rolled_out(state, event.meta)
     if _is_overtaken(state, build):
-        return late(transition)
-    return _finish(transition, build, event)
+        return skip_late_result(transition)
+    return _check_and_roll_out(transition, build, event)
 
 
-def awaited(state: FunctionState, event: BuildComplete) -> Build | None:
+def awaited_build(state: FunctionState, event: BuildComplete) -> Build | None:
     """Return the build that an event would have rolled out; None if it changes nothing, or names no build."""
-    build = None if state.knows(event.meta) else _reported(state, event)
-    return None if build and build.status in {*GIVEN_UP, BuildStatus.SUCCEEDED} else build
+    build = None if state.has_handled(event.meta) else _matching_build(state, event)
+    return None if build and build.status in {*ABORTED_STATUSES, BuildStatus.SUCCEEDED} else build
 
 
-def _reported(state: FunctionState, event: BuildComplete) -> Build | None:
+def _matching_build(state: FunctionState, event: BuildComplete) -> Build | None:
     """Return the function's build if the event names it, by its image if by nothing else."""
     build = state.build
     if build is None:
         return None
-    named = is_of(event, build) if identified(event) else build.image == event.image_uri.partition("@")[0]
-    return build if named else None
+    matches = (
+        is_result_of(event, build) if names_build(event) else build.image == event.image_uri.partition("@")[0]
+    )
+    return build if matches else None
 
 
 def _is_overtaken(state: FunctionState, build: Build) -> bool:
     """Whether other code was rolled out after the build had ended, so that its late success is ignored."""
     if build.completed_at is None or state.deployment is None:
         return False
-    before = [one.image for one in state.previous if one.deployed_at <= build.completed_at]
-    newer = state.deployment.deployed_at > build.completed_at
-    return newer and state.deployment.image != (before[-1] if before else "")
+    earlier_images = [
+        deployment.image for deployment in state.previous if deployment.deployed_at <= build.completed_at
+    ]
+    is_newer = state.deployment.deployed_at > build.completed_at
+    return is_newer and state.deployment.image != (earlier_images[-1] if earlier_images else "")
 
 
-def late(transition: Transition) -> Decision:
+def skip_late_result(transition: Transition) -> Decision:
     """Skip a result that no build waits for."""
     return replies.superseded_result(transition.state, transition.meta)
 
 
-def fail(transition: Transition) -> Decision:
+def fail_build(transition: Transition) -> Decision:
     """Record why the current build failed, and remove its Job; the running function is not changed."""
     event, state = transition.event(BuildFailed), transition.state
     build = state.build
-    if build is None or (identified(event) and not is_of(event, build)):
-        return late(transition)
-    if state.reuse and event.exit_code != NOT_COMPILED:
-        unfit = event.exit_code == NOT_REPLACEABLE
-        state = reused_images.in_full(state, build, transition.now, unfit=unfit)
-        return transition.commit(state, replies.built_after_all(state, event.message))
-    told = replace(
+    if build is None or (names_build(event) and not is_result_of(event, build)):
+        return skip_late_result(transition)
+    if state.reuse and event.exit_code != EXIT_COMPILE_ERROR:
+        unfit = event.exit_code == EXIT_NOT_REPLACEABLE
+        state = reused_images.fall_back_to_full_build(state, build, transition.now, unfit=unfit)
+        return transition.commit(state, replies.full_build_required(state, event.message))
+    diagnosed = replace(
         build,
         exit_code=event.exit_code,
-        log_tail=event.log_tail[-_LOG_CHARACTERS:],
+        log_tail=event.log_tail[-_MAX_LOG_CHARACTERS:],
         pod_events=event.pod_events,
     )
-    failed = _failed(told, event.reason, event.message[:_MESSAGE_CHARACTERS], transition.now)
+    failed = _as_failed(diagnosed, event.reason, event.message[:_MAX_MESSAGE_CHARACTERS], transition.now)
     return transition.commit(replace(state, build=failed), replies.build_failed(state, failed))
 
 
-def identified(event: BuildComplete | BuildFailed) -> bool:
+def names_build(event: BuildComplete | BuildFailed) -> bool:
     """Whether the result names its build."""
     return any((event.job_name, event.build_id, event.content_hash))
 
 
-def is_of(event: BuildComplete | BuildFailed, build: Build) -> bool:
+def is_result_of(event: BuildComplete | BuildFailed, build: Build) -> bool:
     """Whether every field by which the result names its build is this build's."""
-    said = {"job_name": event.job_name, "build_id": event.build_id, "content_hash": event.content_hash}
-    return all(value == getattr(build, name) for name, value in said.items() if value)
+    ids = {"job_name": event.job_name, "build_id": event.build_id, "content_hash": event.content_hash}
+    return all(value == getattr(build, name) for name, value in ids.items() if value)
 
 
-def _finish(transition: Transition, build: Build, event: BuildComplete) -> Decision:
-    """Roll out a build's image, unless the scan policy refuses it.
+def _check_and_roll_out(transition: Transition, build: Build, event: BuildComplete) -> Decision:
+    """Roll out a build's image, unless the scan policy blocks it.
 
-    Findings of one scan report stay valid if a later result has no report.
+    The findings of a scan report stay valid if a later result has no report.
     """
-    scan = event.scan and replace(event.scan, findings=event.scan.findings[: scan_policy.KEPT_FINDINGS])
+    scan = event.scan and replace(event.scan, findings=event.scan.findings[: scan_policy.MAX_STORED_FINDINGS])
     built = replace(
         build, digest=event.image_digest or "", scan=scan or build.scan, image_bytes=event.image_bytes
     )
-    refused = scan_policy.refusal(transition.request.scan_policy, built.scan)
-    return _refuse(transition, built, refused) if refused else _roll_out(transition, built)
+    rejection = scan_policy.check_scan(transition.request.scan_policy, built.scan)
+    return _reject_image(transition, built, rejection) if rejection else _roll_out(transition, built)
 
 
-def _refuse(transition: Transition, build: Build, refused: scan_policy.Refusal) -> Decision:
+def _reject_image(transition: Transition, build: Build, rejection: scan_policy.ScanRejection) -> Decision:
     """Record the build as failed; the running function is not changed.
 
     An image that reuses an older one is built in full first, as there may be fixes by now.
     """
     state = transition.state
     if state.reuse:
-        state = reused_images.in_full(
+        state = reused_images.fall_back_to_full_build(
             state, replace(build, digest="", scan=None, image_bytes=None), transition.now
         )
-        return transition.commit(state, replies.built_after_all(state, refused.message))
-    failed = _failed(build, refused.reason, refused.message, transition.now)
-    return transition.commit(replace(state, build=failed), replies.refused(state, failed))
+        return transition.commit(state, replies.full_build_required(state, rejection.message))
+    failed = _as_failed(build, rejection.reason, rejection.message, transition.now)
+    return transition.commit(replace(state, build=failed), replies.image_rejected(state, failed))
 
 
-def _failed(build: Build, reason: str, message: str, now: datetime.datetime) -> Build:
+def _as_failed(build: Build, reason: str, message: str, now: datetime.datetime) -> Build:
     ended = replace(build, status=BuildStatus.FAILED, completed_at=now, reason=reason, message=message)
     return replace(ended, failing_since=build.failing_since or now)
 
 
 def _roll_out(transition: Transition, build: Build) -> Decision:
-    done = replace(
+    succeeded = replace(
         build,
         status=BuildStatus.SUCCEEDED,
         completed_at=transition.now,
@@ -406,7 +433,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         pod_events=(),
     )
     deployment = Deployment(
-        image=_pinned(build.image, build.digest),
+        image=_image_by_digest(build.image, build.digest),
         content_hash=build.content_hash,
         build_id=build.build_id,
         handler=build.handler,
@@ -416,32 +443,36 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         architecture=build.architecture,
         reason=_reason(transition.state, build),
     )
-    state = replace(reused_images.succeeded(transition.state, deployment.image), build=done, canary=())
+    state = replace(
+        reused_images.record_reusable_image(transition.state, deployment.image), build=succeeded, canary=()
+    )
     return rollouts.roll_out(transition, state, deployment, transition.state.canary, replies.service_created)
 
 
 def _reason(state: FunctionState, build: Build) -> str:
     """Return the reason of the event that requested a build; empty if none is recorded any more."""
     event = (build.cause_source, build.cause)
-    return next((seen.reason for seen in state.handled if (seen.source, seen.id) == event), "")
+    return next((handled.reason for handled in state.handled if (handled.source, handled.id) == event), "")
 
 
-def _adopt(transition: Transition, event: BuildComplete) -> Decision:
+def _adopt_prebuilt_image(transition: Transition, event: BuildComplete) -> Decision:
     """Roll out an image that was built elsewhere."""
     state = transition.state
     if state.build and state.build.is_live:
-        return late(transition)
+        return skip_late_result(transition)
     if transition.outdated:
         return replies.outdated(state, event.meta)
-    refuse_unscanned(transition.request.scan_policy, event.scan, event.image_uri)
-    state = replace(state, configuration=present(state))
+    reject_unscanned_image(transition.request.scan_policy, event.scan, event.image_uri)
+    state = replace(state, configuration=base_configuration(state))
     handler = state.deployment.handler if state.deployment else DEFAULT_HANDLER
-    deployment = from_elsewhere(transition, state, _pinned(event.image_uri, event.image_digest), handler)
+    deployment = prebuilt_deployment(
+        transition, state, _image_by_digest(event.image_uri, event.image_digest), handler
+    )
     state = replace(state, desired_at=transition.time)
     return rollouts.roll_out(transition, state, deployment, (), replies.service_created)
 
 
-def from_elsewhere(transition: Transition, state: FunctionState, image: str, handler: str) -> Deployment:
+def prebuilt_deployment(transition: Transition, state: FunctionState, image: str, handler: str) -> Deployment:
     """Return the deployment of an image that the event names."""
     return Deployment(
         image=image,
@@ -454,7 +485,7 @@ def from_elsewhere(transition: Transition, state: FunctionState, image: str, han
     )
 
 
-def _origin(build: Build, reuse: Reuse | None) -> Origin | None:
+def _origin(build: Build, reuse: ImageReuse | None) -> Origin | None:
     if not build.cause:
         return None
     return Origin(
@@ -465,7 +496,7 @@ def _origin(build: Build, reuse: Reuse | None) -> Origin | None:
     )
 
 
-def _pinned(image: str, digest: str | None) -> str:
+def _image_by_digest(image: str, digest: str | None) -> str:
     """Return the image by digest; by tag if no digest was reported."""
     name = image.partition("@")[0]
     if not digest:
@@ -474,20 +505,20 @@ def _pinned(image: str, digest: str | None) -> str:
     return f"{repository if colon and '/' not in tag else name}@{digest}"
 
 
-# The transition after a further scan of an image that runs.
+# The transition after a rescan of a deployed image.
 
 
-def see_scan(transition: Transition) -> Decision:
-    """Record what was found, so that it is told once. The function runs on."""
-    state, seen = transition.state, transition.stimulus
-    assert isinstance(seen, ImageScanned)
-    if state.running_image != seen.image:
+def record_scan(transition: Transition) -> Decision:
+    """Record the findings, so that they are reported once. The function keeps running."""
+    state, scan = transition.state, transition.stimulus
+    assert isinstance(scan, ImageScanned)
+    if state.running_image != scan.image:
         return Decision(state, ())
-    known = state.exposed or Exposure(image=seen.image, found_at=transition.now, findings=())
-    if seen.findings == known.findings:
+    previous = state.current_exposure or Exposure(image=scan.image, found_at=transition.now, findings=())
+    if scan.findings == previous.findings:
         return Decision(state, ())
-    exposure = replace(known, findings=seen.findings) if seen.findings else None
-    message = f"the deployed image has {len(seen.findings)} known vulnerabilities"
+    exposure = replace(previous, findings=scan.findings) if scan.findings else None
+    message = f"the deployed image has {len(scan.findings)} known vulnerabilities"
     return Decision(replace(state, exposure=exposure), (ApplyStack(message=message),))
 
 
@@ -497,36 +528,36 @@ DEFAULT_HANDLER: Final = "parser.handler"
 """The handler of an image that was built elsewhere."""
 
 
-def present(state: FunctionState) -> Configuration:
-    """Return the configuration that an event changes: NEW for a new function, or one that was deleted."""
-    return NEW if state.is_gone else state.configuration
+def base_configuration(state: FunctionState) -> Configuration:
+    """Return the configuration that an event modifies. A new or deleted function gets the default."""
+    return NEW_FUNCTION_CONFIGURATION if state.is_gone else state.configuration
 
 
-def configured(transition: Transition, event: BuildRequest) -> FunctionState:
-    """Return the state with the configuration and the handler of the event; a build.start changes neither.
+def apply_configuration(transition: Transition, event: BuildRequest) -> FunctionState:
+    """Return the state with the event's configuration and handler. A build.start changes neither.
 
-    Raises InvalidEvent for a variable that is the platform's own in a durable function, for `http` in one,
-    and if the storage can hold no runs of a function that becomes durable.
+    Raises InvalidEvent if a durable function sets a reserved variable or `http`, or if the storage cannot
+    hold the runs of a function that becomes durable.
     """
     state = transition.state
-    configuration, build = present(state), transition.request.build
-    if configuration is NEW and build and build.reads_envelope:
-        configuration = MIXED
+    configuration, build = base_configuration(state), transition.request.build
+    if configuration is NEW_FUNCTION_CONFIGURATION and build and build.reads_envelope:
+        configuration = MIXED_EVENT_CONFIGURATION
     if isinstance(event, FunctionDeploy) and event.layers:
-        found = setting_layers.applied(state, configuration, event.layers)
+        layered = setting_layers.apply_layers(state, configuration, event.layers)
         if event.tries or transition.request.differing_calls is not None:
-            found = setting_layers.keeping_ownership(state, found, event.layers)
-        configuration, state = found.configuration, setting_layers.without(state, found)
+            layered = setting_layers.keeping_ownership(state, layered, event.layers)
+        configuration, state = layered.configuration, setting_layers.apply_to_state(state, layered)
     elif isinstance(event, FunctionDeploy):
-        configuration = configuration.changed(event.configuration, event.said)
+        configuration = configuration.with_fields_from(event.configuration, event.said)
     if isinstance(event, FunctionDeploy):
-        if configuration.durable and (taken := event.configuration.variables & RESERVED_IF_DURABLE):
-            raise InvalidEvent(f"spec.env: {refusal(min(taken))}")
+        if configuration.durable and (reserved := event.configuration.variables & RESERVED_IF_DURABLE):
+            raise InvalidEvent(f"spec.env: {refusal(min(reserved))}")
         if configuration.durable and (configuration.http or configuration.public):
             raise InvalidEvent(
                 "spec.http: a durable function cannot serve HTTP requests; remove `durable` or `http`"
             )
-        if configuration.durable and not present(state).durable and transition.request.not_durable:
+        if configuration.durable and not base_configuration(state).durable and transition.request.not_durable:
             raise InvalidEvent(f"spec.durable: {transition.request.not_durable}")
     return replace(
         state,
@@ -540,11 +571,11 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
 
 def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
     """Return the handler that the event names, else the one named before."""
-    said = event.handler if isinstance(event, FunctionDeploy) else None
-    return state.handler if said is None else said
+    event_handler = event.handler if isinstance(event, FunctionDeploy) else None
+    return state.handler if event_handler is None else event_handler
 
 
-def reconfigured(
+def reconfigure(
     transition: Transition,
     state: FunctionState,
     running: Deployment,
@@ -556,11 +587,11 @@ def reconfigured(
     The event's canary shares apply if that makes a new revision.
     """
     configuration = configuration or state.configuration
-    wanted = replace(running, configuration=configuration, handler=handler or running.handler, restored=0)
-    if wanted == replace(running, restored=0):
+    desired = replace(running, configuration=configuration, handler=handler or running.handler, restored=0)
+    if desired == replace(running, restored=0):
         return transition.commit(state, replies.already_runs(state))
-    if wanted.runs_as(running):  # Schedules and rollout options apply without a new revision.
+    if desired.runs_as(running):  # Schedules and rollout options apply without a new revision.
         state = replace(state, deployment=replace(running, configuration=configuration))
         return transition.commit(state, replies.updated(state))
-    wanted = replace(wanted, reason=transition.reason)
-    return rollouts.roll_out(transition, state, wanted, transition.canary, replies.updated)
+    desired = replace(desired, reason=transition.reason)
+    return rollouts.roll_out(transition, state, desired, transition.canary, replies.updated)

@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration
 from automation.events.scan_policy import Exposure
 from automation.functions import public, texts
 from automation.functions.drift import Drift
-from automation.functions.state import Author, Build, Deployment, FunctionState, Handled, Rollout, Trial
+from automation.functions.state import Author, Build, Deployment, FunctionState, HandledEvent, Rollout, Trial
 
 
 def describe(state: FunctionState) -> dict[str, Any]:
@@ -17,45 +17,47 @@ def describe(state: FunctionState) -> dict[str, Any]:
     return {
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
-        "phase": state.standing.value,
+        "phase": state.visible_phase.value,
         "desired_at": _time(state.desired_at),
         "deleted_at": _time(state.deleted_at),
         "deleted_revision": state.removed.deployment.number if state.removed and state.deleted_at else None,
         "build": _build(state.build, state) if state.build else None,
         "revision": state.deployment.number if state.deployment else None,
-        "configuration": configuration(state.configuration),
-        "rollout": rollout(state.rollout) if state.rollout else None,
-        "given_up": given_up(state),
-        "trial": trial(state.trial) if state.trial else None,
-        "revisions": [_revision(one, state) for one in reversed(state.deployments)],
+        "configuration": describe_configuration(state.configuration),
+        "rollout": describe_rollout(state.rollout) if state.rollout else None,
+        "given_up": describe_aborted_rollout(state),
+        "trial": describe_replay_test(state.trial) if state.trial else None,
+        "revisions": [_revision(deployment, state) for deployment in reversed(state.deployments)],
         "parked": state.parked.as_json() if state.parked else None,
         "drift": _drift(state.drift) if state.drift else None,
         "healed_at": _time(state.healed_at),
-        "exposure": _exposure(state.exposed) if state.exposed else None,
-        "deceivable": state.is_deceivable,
+        "exposure": _exposure(state.current_exposure) if state.current_exposure else None,
+        "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public.has_outdated_wrapper(state),
-        "events": [_event(one) for one in reversed(state.handled)],
+        "events": [_event(handled) for handled in reversed(state.handled)],
     }
 
 
-def deployed(state: FunctionState) -> dict[str, Any] | None:
+def describe_latest_deployment(state: FunctionState) -> dict[str, Any] | None:
     """Return who made the newest revision, when, and what for; None if there is none."""
     if state.deployment is None:
         return None
     newest = _revision(state.deployment, state)
-    return {"at": newest["deployed_at"], "by": newest["by"], "change": texts.change(newest) or None}
+    return {"at": newest["deployed_at"], "by": newest["by"], "change": texts.change_reason(newest) or None}
 
 
-def given_up(state: FunctionState) -> dict[str, Any] | None:
-    """Return the deployment that failed and gave way to the one before; None if another one came since."""
-    failed, running = state.given_up, state.deployment
+def describe_aborted_rollout(state: FunctionState) -> dict[str, Any] | None:
+    """Return the deployment that failed and was rolled back, or None if another one has followed."""
+    failed, running = state.aborted_deployment, state.deployment
     if failed is None or running is None:
         return None
-    return {"revision": failed.number, "restored": state.original(running), "failure": failed.failure}
+    return {"revision": failed.number, "restored": state.original_number(running), "failure": failed.failure}
 
 
 def _build(build: Build, state: FunctionState) -> dict[str, Any]:
-    author = next((one for one in state.authors if one.build_id == build.build_id), Author())
+    author = next(
+        (candidate for candidate in state.authors if candidate.build_id == build.build_id), Author()
+    )
     return {
         "build_id": build.build_id,
         "by": author.name or None,
@@ -80,7 +82,9 @@ def _build(build: Build, state: FunctionState) -> dict[str, Any]:
 
 
 def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
-    author = next((one for one in state.authors if one.revision == deployment.number), Author())
+    author = next(
+        (candidate for candidate in state.authors if candidate.revision == deployment.number), Author()
+    )
     return {
         "revision": deployment.number,
         "image_uri": deployment.image,
@@ -89,7 +93,7 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "handler": deployment.handler,
         "deployed_at": _time(deployment.deployed_at),
         "event_id": deployment.cause or None,
-        "restored": state.original(deployment) if deployment.restored else None,
+        "restored": state.original_number(deployment) if deployment.restored else None,
         "reason": deployment.reason or None,
         "by": author.name or None,
         "approved_by": author.approver or None,
@@ -97,11 +101,11 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "knative_revision": deployment.revision or None,
         "ready_at": _time(deployment.ready_at),
         "failure": deployment.failure or None,
-        "configuration": configuration(deployment.configuration),
+        "configuration": describe_configuration(deployment.configuration),
     }
 
 
-def rollout(rollout: Rollout) -> dict[str, Any]:
+def describe_rollout(rollout: Rollout) -> dict[str, Any]:
     """Return the progress of the newest deployment."""
     return {
         "percent": rollout.percent,
@@ -115,55 +119,58 @@ def rollout(rollout: Rollout) -> dict[str, Any]:
     }
 
 
-def trial(found: Trial) -> dict[str, Any]:
-    """Return how far a trial is, and its verdict."""
-    ended = "rolled_out" if found.revision else "dropped" if found.is_dropped else "waiting"
+def describe_replay_test(test: Trial) -> dict[str, Any]:
+    """Return the progress and the verdict of a replay test."""
+    final_status = "rolled_out" if test.revision else "dropped" if test.is_dropped else "waiting"
     return {
-        "id": found.id,
-        "status": "running" if found.is_running else ended,
-        "beside": found.beside,
-        "revision": found.revision or None,
-        "build_id": found.candidate.build_id if found.is_built else None,
-        "by": (found.author and found.author.name) or None,
-        "began_at": _time(found.began_at),
-        "verdict": found.verdict.as_json() if found.verdict else None,
+        "id": test.id,
+        "status": "running" if test.is_running else final_status,
+        "beside": test.beside,
+        "revision": test.revision or None,
+        "build_id": test.candidate.build_id if test.is_built else None,
+        "by": (test.author and test.author.name) or None,
+        "began_at": _time(test.began_at),
+        "verdict": test.verdict.as_json() if test.verdict else None,
     }
 
 
 def _drift(drift: Drift) -> dict[str, Any]:
-    return {"found_at": _time(drift.found_at), "resources": [one.as_json() for one in drift.resources]}
+    return {
+        "found_at": _time(drift.found_at),
+        "resources": [resource.as_json() for resource in drift.resources],
+    }
 
 
 def _exposure(exposure: Exposure) -> dict[str, Any]:
     return {
         "found_at": _time(exposure.found_at),
         "image_uri": exposure.image,
-        "findings": [dataclasses.asdict(one) for one in exposure.findings],
+        "findings": [dataclasses.asdict(finding) for finding in exposure.findings],
     }
 
 
-def configuration(wanted: Configuration) -> dict[str, Any]:
+def describe_configuration(config: Configuration) -> dict[str, Any]:
     """Return the fields that the function sets itself."""
-    said = {name: _plain(value) for name, value in vars(wanted).items()}
-    said["env"] = dict(wanted.env)
-    said["schedules"] = [
+    document = {name: _to_dicts(value) for name, value in vars(config).items()}
+    document["env"] = dict(config.env)
+    document["schedules"] = [
         {
-            "name": each.name,
-            "schedule": each.cron,
-            "time_zone": each.time_zone or None,
-            "payload": json.loads(each.payload),
+            "name": schedule.name,
+            "schedule": schedule.cron,
+            "time_zone": schedule.time_zone or None,
+            "payload": json.loads(schedule.payload),
         }
-        for each in wanted.schedules
+        for schedule in config.schedules
     ]
-    said["on"] = json.loads(wanted.on or "[]")
-    said["answers"] = json.loads(wanted.answers or "{}")
-    return {name: value for name, value in said.items() if value not in (None, "", (), {}, [])}
+    document["on"] = json.loads(config.on or "[]")
+    document["answers"] = json.loads(config.answers or "{}")
+    return {name: value for name, value in document.items() if value not in (None, "", (), {}, [])}
 
 
-def _plain(value: Any) -> Any:
-    """Return dataclasses as dictionaries. `asdict` of a whole configuration would copy each of its texts."""
+def _to_dicts(value: Any) -> Any:
+    """Convert dataclasses to dictionaries. `asdict` on a whole configuration would copy every string."""
     if isinstance(value, tuple):
-        return tuple(map(_plain, value))
+        return tuple(map(_to_dicts, value))
     return (
         dataclasses.asdict(value)
         if dataclasses.is_dataclass(value) and not isinstance(value, type)
@@ -171,7 +178,7 @@ def _plain(value: Any) -> Any:
     )
 
 
-def _event(handled: Handled) -> dict[str, Any]:
+def _event(handled: HandledEvent) -> dict[str, Any]:
     return {
         "id": handled.id,
         "source": handled.source,
@@ -182,5 +189,5 @@ def _event(handled: Handled) -> dict[str, Any]:
     }
 
 
-def _time(moment: datetime.datetime | None) -> str | None:
-    return moment.astimezone(datetime.UTC).isoformat() if moment else None
+def _time(timestamp: datetime.datetime | None) -> str | None:
+    return timestamp.astimezone(datetime.UTC).isoformat() if timestamp else None

@@ -17,13 +17,11 @@ MASKED: Final = "[masked]"
 CHANGED: Final = "changed"
 GONE: Final = "gone"
 
-_OPS: Final[Mapping[str, str]] = {"update": CHANGED, "replace": CHANGED, "delete": GONE}
-_MOST: Final = 20
-"""Properties stored for one object."""
-_CHARACTERS: Final = 200
-"""Characters stored of a value's JSON text."""
+_CHANGE_BY_OPERATION: Final[Mapping[str, str]] = {"update": CHANGED, "replace": CHANGED, "delete": GONE}
+_MAX_PROPERTIES: Final = 20
+_MAX_VALUE_CHARACTERS: Final = 200
 _CONFIDENTIAL: Final = re.compile(r"(^|[.\]])(data|stringData|binaryData|env)($|[.\[])")
-_BUILDS: Final = "Job"
+_BUILD_KIND: Final = "Job"
 """The kind of builds' objects. They expire, and reconciliation handles them."""
 
 
@@ -38,11 +36,15 @@ class Property:
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields for events and users."""
-        return {"path": self.path, "recorded": _value(self.recorded), "found": _value(self.found)}
+        return {
+            "path": self.path,
+            "recorded": _decode_value(self.recorded),
+            "found": _decode_value(self.found),
+        }
 
 
 @dataclass(frozen=True, kw_only=True)
-class Drifted:
+class DriftedResource:
     """An object that differs from its applied state."""
 
     kind: str
@@ -56,8 +58,8 @@ class Drifted:
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields for events and users."""
-        shown = [one.as_json() for one in self.properties]
-        return {"kind": self.kind, "name": self.name, "change": self.change, "properties": shown}
+        properties = [difference.as_json() for difference in self.properties]
+        return {"kind": self.kind, "name": self.name, "change": self.change, "properties": properties}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -66,42 +68,48 @@ class Drift:
 
     found_at: datetime.datetime
     """Time when drift was first found."""
-    resources: tuple[Drifted, ...]
+    resources: tuple[DriftedResource, ...]
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields for events and users; times are RFC 3339 in UTC."""
         found_at = self.found_at.astimezone(datetime.UTC).isoformat()
-        return {"foundAt": found_at, "resources": [one.as_json() for one in self.resources]}
+        return {"foundAt": found_at, "resources": [resource.as_json() for resource in self.resources]}
 
     @property
     def names(self) -> str:
         """Kind, name and change of each object, as text for people."""
-        return ", ".join(f"{one.kind} {one.name} {one.change}" for one in self.resources)
+        return ", ".join(f"{resource.kind} {resource.name} {resource.change}" for resource in self.resources)
 
 
-def drifted(steps: Iterable[Step]) -> tuple[Drifted, ...]:
+def drifted_resources(steps: Iterable[Step]) -> tuple[DriftedResource, ...]:
     """Return the drifted objects from the steps of a refresh, sorted by kind and name."""
-    found = [_of_step(step) for step in steps if step.op in _OPS and step.kind != _BUILDS]
-    return tuple(sorted(found, key=lambda one: (one.kind, one.name)))
+    resources = [
+        _from_step(step) for step in steps if step.op in _CHANGE_BY_OPERATION and step.kind != _BUILD_KIND
+    ]
+    return tuple(sorted(resources, key=lambda resource: (resource.kind, resource.name)))
 
 
-def _of_step(step: Step) -> Drifted:
-    change = _OPS[step.op]
+def _from_step(step: Step) -> DriftedResource:
+    change = _CHANGE_BY_OPERATION[step.op]
     # In a refresh, `before` is the recorded value and `after` the one in the cluster.
     properties = [
-        Property(path=one.path, recorded=_text(one.path, one.before), found=_text(one.path, one.after))
-        for one in step.differences[:_MOST]
+        Property(
+            path=difference.path,
+            recorded=_encode_value(difference.path, difference.before),
+            found=_encode_value(difference.path, difference.after),
+        )
+        for difference in step.differences[:_MAX_PROPERTIES]
     ]
-    return Drifted(
+    return DriftedResource(
         kind=step.kind, name=step.id, change=change, properties=() if change == GONE else tuple(properties)
     )
 
 
-def _text(path: str, value: Any) -> str:
+def _encode_value(path: str, value: Any) -> str:
     if value is None:
         return ""
-    shown = MASKED if _CONFIDENTIAL.search(path) else _masked(value)
-    return json.dumps(shown, sort_keys=True)[:_CHARACTERS]
+    visible = MASKED if _CONFIDENTIAL.search(path) else _masked(value)
+    return json.dumps(visible, sort_keys=True)[:_MAX_VALUE_CHARACTERS]
 
 
 def _masked(value: Any) -> Any:
@@ -111,7 +119,7 @@ def _masked(value: Any) -> Any:
     return [_masked(item) for item in value] if isinstance(value, list) else value
 
 
-def _value(text: str) -> Any:
+def _decode_value(text: str) -> Any:
     """Return the value of a JSON text; a shortened text is returned as it is, with an ellipsis."""
     try:
         return json.loads(text) if text else None

@@ -1,4 +1,4 @@
-"""Failed calls, with equal errors together. Pure; the input are runs as the REST API shows them."""
+"""Groups failed invocations by error. Pure. The input is runs as the REST API returns them."""
 
 import datetime
 from collections import Counter
@@ -10,8 +10,8 @@ _DAY: Final = datetime.timedelta(days=1)
 
 
 @dataclass(frozen=True)
-class Failure:
-    """One error, and the calls that failed with it."""
+class FailureGroup:
+    """One error, and the invocations that failed with it."""
 
     runs: Sequence[Mapping[str, Any]]
     """Newest first."""
@@ -25,70 +25,72 @@ class Failure:
     def typical(self) -> Mapping[str, Any]:
         """The newest run with the most frequent message."""
         counts = Counter(map(message_of, self.runs))
-        return max(self.runs, key=lambda one: counts[message_of(one)])
+        return max(self.runs, key=lambda run: counts[message_of(run)])
 
     @property
     def kind(self) -> tuple[str, str]:
         """What equal errors have in common."""
-        return _kind(self.last)
+        return _group_key(self.last)
 
     @property
     def message(self) -> str:
-        """The error's first line, as most calls have it."""
+        """The most frequent first line of the error."""
         return message_of(self.typical)
 
     @property
     def place(self) -> str:
-        """Where in the function's own code it is raised; empty: not known."""
-        return place_of(self.last)
+        """Where the error is raised in the function's own code. Empty if unknown."""
+        return location_of(self.last)
 
     @property
     def count(self) -> int:
-        """Number of calls that failed, however often each was tried."""
-        return sum(1 + int(one["more"] or 0) for one in self.runs)
+        """Number of failed invocations. Retries count once."""
+        return sum(1 + int(run["more"] or 0) for run in self.runs)
 
     @property
     def calls(self) -> Sequence[Mapping[str, Any]]:
-        """The runs that can be sent again together: Jobs take long."""
-        return [one for one in self.runs if one["kind"] == "call"]
+        """The runs that can be retried together. Jobs are excluded because they take long."""
+        return [run for run in self.runs if run["kind"] == "call"]
 
     def has(self, run: str) -> bool:
         """Return whether a run is among them."""
-        return any(one["id"] == run for one in self.runs)
+        return any(member["id"] == run for member in self.runs)
 
     @property
     def began_with(self) -> int | None:
-        """The earliest revision that it is known of."""
-        return min((one["first_revision"] for one in self.runs if one["first_revision"]), default=None)
+        """The earliest revision on which the error is known to occur."""
+        return min((run["first_revision"] for run in self.runs if run["first_revision"]), default=None)
 
 
-def grouped(runs: Iterable[Mapping[str, Any]], states: Container[str] = ("failed",)) -> list[Failure]:
+def group_failures(
+    runs: Iterable[Mapping[str, Any]], states: Container[str] = ("failed",)
+) -> list[FailureGroup]:
     """Return the errors of runs in these states, which are given newest first; the newest error is first."""
-    found: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
-    for one in runs:
-        if one["state"] in states:
-            found.setdefault(_kind(one), []).append(one)
-    return [Failure(each) for each in found.values()]
+    groups: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    for run in runs:
+        if run["state"] in states:
+            groups.setdefault(_group_key(run), []).append(run)
+    return [FailureGroup(group) for group in groups.values()]
 
 
-def _kind(run: Mapping[str, Any]) -> tuple[str, str]:
-    """Return an error's place with its class: texts behind the class name the order, the user and so on."""
-    message, place = message_of(run), place_of(run)
-    return (message.partition(":")[0] if place else message), place
+def _group_key(run: Mapping[str, Any]) -> tuple[str, str]:
+    """Return an error's class and location. The text after the class varies with the data."""
+    message, location = message_of(run), location_of(run)
+    return (message.partition(":")[0] if location else message), location
 
 
-def was_refused(run: Mapping[str, Any]) -> bool:
-    """Return whether a call never reached the handler: anybody may send what a function does not take."""
+def was_rejected(run: Mapping[str, Any]) -> bool:
+    """Return whether an invocation never reached the handler, because its input was invalid."""
     error = run["error"] or {}
     return error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
 
 
-def may_go_on(run: Mapping[str, Any], serving: Container[int], now: datetime.datetime) -> bool:
-    """Return whether a run's failure may go on: it is of the last day, and of a revision that serves."""
+def may_recur(run: Mapping[str, Any], serving: Container[int], now: datetime.datetime) -> bool:
+    """Return whether a failure may recur: it is from the last day, on a revision that serves traffic."""
     return (
         now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
         and (run["revision"] is None or run["revision"] in serving)
-        and not was_refused(run)
+        and not was_rejected(run)
     )
 
 
@@ -99,12 +101,12 @@ def message_of(run: Mapping[str, Any]) -> str:
 
 
 def frame_of(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Return the innermost place in the function's own code; None: not known."""
+    """Return the innermost stack frame in the function's own code, or None."""
     frames = (run["error"] or {}).get("frames") or ()
     return frames[-1] if frames else None
 
 
-def place_of(run: Mapping[str, Any]) -> str:
-    """Return that place as text, such as `prices.py, line 14`."""
+def location_of(run: Mapping[str, Any]) -> str:
+    """Format that frame, such as `prices.py, line 14`."""
     frame = frame_of(run)
     return f"{frame['file']}, line {frame['line']}" if frame else ""

@@ -11,7 +11,7 @@ from automation.functions import access
 from automation.functions.state import FunctionState
 
 
-def withheld(state: FunctionState, before: Configuration | None = None) -> FunctionState:
+def without_candidate_settings(state: FunctionState, before: Configuration | None = None) -> FunctionState:
     """Return the state without the settings of the candidate that waits for its replay test.
 
     `before` is the configuration from before the event. A build in progress keeps it.
@@ -27,10 +27,10 @@ def withheld(state: FunctionState, before: Configuration | None = None) -> Funct
     return replace(state, configuration=configuration, handler=handler)
 
 
-def migrated(state: FunctionState) -> FunctionState:
-    """Return the state without the held settings that version 0.2.0 recorded as the function's own."""
+def migrate_legacy_state(state: FunctionState) -> FunctionState:
+    """Return the state without the untested settings that version 0.2.0 recorded as the function's own."""
     trial, running = state.trial, state.deployment
     if trial is None or running is None or trial.revision or (state.build and state.build.is_live):
         return state
-    is_held = state.configuration == trial.candidate.configuration != running.configuration
-    return withheld(state) if is_held and trial.is_open else state
+    has_untested_settings = state.configuration == trial.candidate.configuration != running.configuration
+    return without_candidate_settings(state) if has_untested_settings and trial.is_open else state

@@ -1,6 +1,6 @@
-"""A plan in people's words, the same for the command line, the console and replies. Pure.
+"""A human-readable summary of a plan, shared by the CLI, the console and replies. Pure.
 
-Each line has a topic, and says what will be there once the build has ended.
+Each line has a topic, and describes the state after the build has ended.
 """
 
 import datetime
@@ -9,130 +9,159 @@ from dataclasses import dataclass
 from typing import Final
 
 from automation.events import configuration
-from automation.events.configuration import NEW, Configuration
-from automation.functions.plans import CHANGED, CodeChange, FileChange, Plan, of_jobs
-from automation.functions.state import GIVEN_UP, Author, Deployment, FunctionState, Rollout
+from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
+from automation.functions.plans import CHANGED, CodeChange, FileChange, Plan, job_demand
+from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
 from components.manifests.function import FunctionArgs
 
 _MINUS: Final = "\N{MINUS SIGN}"
-_NAMED: Final = 5
-"""Files, values and objects that one line names."""
+_MAX_NAMES: Final = 5
+"""Maximum number of files, values or objects that one line names."""
 
-_CHANGES: Final = {
+_CHANGE_DESCRIBERS: Final = {
     "variables": configuration.changed_variables,
     "settings": configuration.changed_settings,
     "schedules": configuration.changed_schedules,
     "events": configuration.changed_events,
 }
-"""What a plan says of a configuration, by its heading."""
+"""The functions that describe configuration changes, by topic."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Line:
+class SummaryLine:
     """One thing that a plan changes."""
 
     about: str
     """Topic in one word."""
     text: str
     attention: bool = False
-    """Whether who decides should look at it."""
+    """Whether the approver should pay attention to it."""
 
     def as_json(self) -> dict[str, object]:
         """Return the fields of a plan's JSON."""
         return {"about": self.about, "text": self.text, "attention": self.attention}
 
 
-def summary(
-    before: FunctionState, decided: FunctionState, then: FunctionState, plan: Plan, code: CodeChange | None
-) -> tuple[Line, ...]:
-    """Return what a plan changes; nothing if it changes nothing.
+def summarize_plan(
+    before: FunctionState,
+    decided: FunctionState,
+    after_build: FunctionState,
+    plan: Plan,
+    code: CodeChange | None,
+) -> tuple[SummaryLine, ...]:
+    """Return what a plan changes, or nothing if it changes nothing.
 
-    `decided` is the state right after the event, and `then` the one after the build that it begins.
+    `decided` is the state right after the event. `after_build` is the state after the build that it starts.
     """
-    old, new = before.deployment, then.deployment
-    lines = [*_traffic(before, then), *_replaced(before, decided, plan)]
+    old, new = before.deployment, after_build.deployment
+    lines = [*_traffic_lines(before, after_build), *_replacement_lines(before, decided, plan)]
     if new:
-        # What a new function has by itself is no news.
-        own = Configuration(env=tuple(one for one in NEW.env if one in new.configuration.env))
-        known = old.configuration if old else own
-        lines += _code(old, new, code, rebuilt=decided is not then)
-        if decided.reuse and decided is not then:
-            lines.append(Line(about="build", text="not needed: an earlier image is reused with the new code"))
-        for about, changed in _CHANGES.items():
-            lines += [Line(about=about, text=text) for text in changed(known, new.configuration)]
+        # A new function's defaults are not reported as changes.
+        defaults = Configuration(
+            env=tuple(
+                variable for variable in NEW_FUNCTION_CONFIGURATION.env if variable in new.configuration.env
+            )
+        )
+        baseline = old.configuration if old else defaults
+        lines += _code_lines(old, new, code, rebuilt=decided is not after_build)
+        if decided.reuse and decided is not after_build:
+            lines.append(
+                SummaryLine(about="build", text="not needed: an earlier image is reused with the new code")
+            )
+        for topic, describe_changes in _CHANGE_DESCRIBERS.items():
+            lines += [
+                SummaryLine(about=topic, text=text) for text in describe_changes(baseline, new.configuration)
+            ]
         lines += [
-            Line(about="jobs", text=text) for text in configuration.changed_jobs(before.jobs, then.jobs)
+            SummaryLine(about="jobs", text=text)
+            for text in configuration.changed_jobs(before.jobs, after_build.jobs)
         ]
-    lines += [*_rights(plan), *_cost(plan, new.configuration if new else None), *_runs(then, plan)]
+    lines += [
+        *_permission_lines(plan),
+        *_cost_lines(plan, new.configuration if new else None),
+        *_durable_run_lines(after_build, plan),
+    ]
     if plan.steps and not lines:
         objects = [f"{step.kind} {step.id or step.name}" for step in plan.steps]
-        lines = [Line(about="objects", text=f"{_some(objects)}: reapplied by the platform")]
+        lines = [SummaryLine(about="objects", text=f"{_abbreviate(objects)}: reapplied by the platform")]
     return tuple(lines)
 
 
-def is_upgrade_only(before: FunctionState, then: FunctionState, code: CodeChange | None) -> bool:
+def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: CodeChange | None) -> bool:
     """Return whether the function's code and settings stay as they are.
 
-    The steps of such a plan come from the platform: it has another wrapper, or writes objects differently.
-    `then` is the state after the event and its build.
+    The steps of such a plan come from the platform, which has a new wrapper or renders objects differently.
+    `after_build` is the state after the event and its build.
     """
-    old, new = before.deployment, then.deployment
-    if old is None or new is None or (before.configuration, before.jobs) != (then.configuration, then.jobs):
+    old, new = before.deployment, after_build.deployment
+    if (
+        old is None
+        or new is None
+        or (before.configuration, before.jobs) != (after_build.configuration, after_build.jobs)
+    ):
         return False
     if old.number == new.number:
-        return (old, before.rollout, before.build) == (new, then.rollout, then.build)
+        return (old, before.rollout, before.build) == (new, after_build.rollout, after_build.build)
     if (
         code is None
         or code.files
         or code.unknown
         or new.restored
         or before.build is None
-        or then.build is None
+        or after_build.build is None
     ):
         return False
     # Only the latest build records its runtime, and the earliest releases recorded none.
     same_runtime = before.build.content_hash == old.content_hash and before.build.runtime in (
         "",
-        then.build.runtime,
+        after_build.build.runtime,
     )
-    settings = [(one.configuration, one.handler, one.architecture) for one in (old, new)]
+    settings = [
+        (deployment.configuration, deployment.handler, deployment.architecture) for deployment in (old, new)
+    ]
     return same_runtime and settings[0] == settings[1]
 
 
-def _traffic(before: FunctionState, then: FunctionState) -> Iterator[Line]:
-    old, new = before.deployment, then.deployment
+def _traffic_lines(before: FunctionState, after_build: FunctionState) -> Iterator[SummaryLine]:
+    old, new = before.deployment, after_build.deployment
     if new is None:
         if old:
             text = f"the function (revision {old.number})"
             runs = "; queued runs are cancelled, and running ones finish" if before.jobs else ""
-            yield Line(about="deletes", text=text + runs, attention=True)
+            yield SummaryLine(about="deletes", text=text + runs, attention=True)
         return
     name = f"revision {new.number}"
     if old and old.number == new.number:
-        if _share(then.rollout) != _share(before.rollout):
-            yield Line(about="traffic", text=f"{name} receives {_split(before.rollout, then.rollout)}")
+        if _share(after_build.rollout) != _share(before.rollout):
+            yield SummaryLine(
+                about="traffic",
+                text=f"{name} receives {_describe_traffic_split(before.rollout, after_build.rollout)}",
+            )
         return
     first = "" if old else " (the first revision)"
-    yield Line(about="traffic", text=f"{name}{first} receives {_split(then.rollout, then.rollout)}")
-    stable = then.rollout.stable if then.rollout else 0
+    yield SummaryLine(
+        about="traffic",
+        text=f"{name}{first} receives {_describe_traffic_split(after_build.rollout, after_build.rollout)}",
+    )
+    stable = after_build.rollout.stable if after_build.rollout else 0
     if old and stable not in (0, old.number):
-        rest = "no more traffic" if old.ready_at else "no traffic, because it is not ready yet"
-        yield Line(about="traffic", text=f"revision {old.number} receives {rest}")
+        old_traffic = "no more traffic" if old.ready_at else "no traffic, because it is not ready yet"
+        yield SummaryLine(about="traffic", text=f"revision {old.number} receives {old_traffic}")
     if new.restored:
-        yield _restored(before, new)
+        yield _rollback_line(before, new)
 
 
-def _runs(then: FunctionState, plan: Plan) -> Iterator[Line]:
-    """Yield what becomes of durable runs that have not ended."""
+def _durable_run_lines(after_build: FunctionState, plan: Plan) -> Iterator[SummaryLine]:
+    """Describe what happens to the open durable runs."""
     if not plan.runs:
         return
-    if then.deployment is None:
+    if after_build.deployment is None:
         count = sum(plan.runs.values())
         text = "1 durable run is stopped" if count == 1 else f"{count} durable runs are stopped"
-        yield Line(about="runs", text=text, attention=True)
+        yield SummaryLine(about="runs", text=text, attention=True)
         return
     counts = ", ".join(f"{count} on revision {number}" for number, count in sorted(plan.runs.items()))
-    yield Line(about="runs", text=f"durable runs finish on the revision they started on: {counts}")
+    yield SummaryLine(about="runs", text=f"durable runs finish on the revision they started on: {counts}")
 
 
 def _share(rollout: Rollout | None) -> int:
@@ -145,57 +174,65 @@ def _shares(rollout: Rollout | None) -> tuple[int, ...]:
     return (*(share for share in planned if 0 < share < 100), 100)
 
 
-def _split(origin: Rollout | None, rollout: Rollout | None) -> str:
+def _describe_traffic_split(origin: Rollout | None, rollout: Rollout | None) -> str:
     """Return the shares that the newest revision gets one after the other, and from which revision."""
     source = f" in place of revision {origin.stable}" if origin and origin.stable else ""
     if rollout is None or _share(rollout) == 100:
         return f"all traffic{source}"
     pause = rollout.policy.pause_seconds
-    when = f"{_duration(pause)} per step" if pause else "promoted manually"
-    further = "".join(f", then {step}%" for step in _shares(rollout)[1:-1])
-    back = "; it is rolled back automatically if too many invocations fail" if rollout.policy.failures else ""
-    return f"{_share(rollout)}% of traffic{source}{further}, then 100%, {when}{back}"
+    pace = f"{_duration(pause)} per step" if pause else "promoted manually"
+    later_steps = "".join(f", then {step}%" for step in _shares(rollout)[1:-1])
+    rollback_note = (
+        "; it is rolled back automatically if too many invocations fail" if rollout.policy.failures else ""
+    )
+    return f"{_share(rollout)}% of traffic{source}{later_steps}, then 100%, {pace}{rollback_note}"
 
 
 def _duration(seconds: int) -> str:
     return f"{seconds // 60} minutes" if seconds % 60 == 0 and seconds >= 120 else f"{seconds} seconds"
 
 
-def _restored(before: FunctionState, new: Deployment) -> Line:
-    """Return which earlier revision a rollback runs again, and of when, of whom and why it is."""
+def _rollback_line(before: FunctionState, new: Deployment) -> SummaryLine:
+    """Describe the revision that a rollback restores: when it was deployed, by whom, and why."""
     text = f"revision {new.restored}"
-    if original := before.numbered(new.restored):
-        author = next((one for one in before.authors if one.revision == new.restored), Author())
-        why = original.reason or (author.commit.subject if author.commit else "")
+    if original := before.find_deployment(new.restored):
+        author = next(
+            (candidate for candidate in before.authors if candidate.revision == new.restored), Author()
+        )
+        reason = original.reason or (author.commit.subject if author.commit else "")
         text += f", deployed {original.deployed_at.astimezone(datetime.UTC):%Y-%m-%d %H:%M} UTC"
-        text += (f" by {author.name}" if author.name else "") + (f" ({why})" if why else "")
-    return Line(about="back to", text=text)
+        text += (f" by {author.name}" if author.name else "") + (f" ({reason})" if reason else "")
+    return SummaryLine(about="back to", text=text)
 
 
-def _replaced(before: FunctionState, decided: FunctionState, plan: Plan) -> Iterator[Line]:
-    """Yield the build that is given up, and objects that are deleted to be made anew."""
-    running, kept = before.build, decided.build
-    goes = kept is None or kept.status in GIVEN_UP or (running and running.job_name != kept.job_name)
-    if running and running.is_live and goes:
-        yield Line(about="replaces", text=f"build {running.build_id}, which is aborted")
+def _replacement_lines(before: FunctionState, decided: FunctionState, plan: Plan) -> Iterator[SummaryLine]:
+    """Describe the build that is aborted, and the objects that are deleted and recreated."""
+    running, next_build = before.build, decided.build
+    is_aborted = (
+        next_build is None
+        or next_build.status in ABORTED_STATUSES
+        or (running and running.job_name != next_build.job_name)
+    )
+    if running and running.is_live and is_aborted:
+        yield SummaryLine(about="replaces", text=f"build {running.build_id}, which is aborted")
     for step in plan.steps:
         if step.op == "replace" and step.removes:
-            why = f": {step.reason}" if step.reason else ""
-            yield Line(
+            reason = f": {step.reason}" if step.reason else ""
+            yield SummaryLine(
                 about="replaces",
-                text=f"{step.kind} {step.id}, which is deleted and recreated{why}",
+                text=f"{step.kind} {step.id}, which is deleted and recreated{reason}",
                 attention=True,
             )
 
 
-def _code(
+def _code_lines(
     old: Deployment | None, new: Deployment, code: CodeChange | None, *, rebuilt: bool
-) -> Iterator[Line]:
+) -> Iterator[SummaryLine]:
     if code is None:
         if not new.content_hash and not (old and old.image == new.image):
-            yield Line(about="code", text=f"prebuilt image {new.image}")
+            yield SummaryLine(about="code", text=f"prebuilt image {new.image}")
         elif rebuilt:
-            yield Line(about="code", text="unchanged, but rebuilt")
+            yield SummaryLine(about="code", text="unchanged, but rebuilt")
         return
     if code.unknown:
         text = f"cannot compare: {code.unknown}"
@@ -205,63 +242,73 @@ def _code(
         )
     else:
         count = f"{len(code.files)} file{'s' if len(code.files) > 1 else ''}"
-        text = f"{count}{_lines(code.files)}: {_some([_file(one) for one in code.files])}"
-    yield Line(about="code", text=text)
+        text = f"{count}{_line_counts(code.files)}: {_abbreviate([_describe_file(file_change) for file_change in code.files])}"
+    yield SummaryLine(about="code", text=text)
 
 
-def _lines(files: tuple[FileChange, ...]) -> str:
+def _line_counts(files: tuple[FileChange, ...]) -> str:
     """Return how many lines are added and removed, as far as they are known."""
-    counts = [(one.added or 0, one.removed or 0) for one in files if one.lines is not None]
+    counts = [
+        (file_change.added or 0, file_change.removed or 0)
+        for file_change in files
+        if file_change.lines is not None
+    ]
     added, removed = map(sum, zip(*counts, strict=True)) if counts else (0, 0)
     signed = [f"{sign}{count}" for sign, count in (("+", added), (_MINUS, removed)) if count]
     return f", {' '.join(signed)}" if signed else ""
 
 
-def _file(one: FileChange) -> str:
-    notes = [] if one.change == CHANGED else [one.change]
-    if one.lines is None:
+def _describe_file(file_change: FileChange) -> str:
+    notes = [] if file_change.change == CHANGED else [file_change.change]
+    if file_change.lines is None:
         notes.append("lines not compared")
-    return one.path + (f" ({', '.join(notes)})" if notes else "")
+    return file_change.path + (f" ({', '.join(notes)})" if notes else "")
 
 
-def _rights(plan: Plan) -> Iterator[Line]:
-    for found, verb in zip(plan.rights, ("gains", "loses"), strict=True):
-        for right in found:
-            text = f"{verb} permission to {right.what}" if right.configured else f"{verb} {right}"
-            yield Line(about="rights", text=text, attention=verb == "gains")
+def _permission_lines(plan: Plan) -> Iterator[SummaryLine]:
+    for permissions, verb in zip(plan.rights, ("gains", "loses"), strict=True):
+        for permission in permissions:
+            text = (
+                f"{verb} permission to {permission.what}" if permission.configured else f"{verb} {permission}"
+            )
+            yield SummaryLine(about="rights", text=text, attention=verb == "gains")
 
 
-def _cost(plan: Plan, configuration: Configuration | None) -> Iterator[Line]:
-    """Yield what the function costs at least and at most: how much it will be called is not known."""
-    least = [round(one.monthly_usd * one.always, 2) if one else 0.0 for one in plan.instances]
-    if any(least) and plan.instances[1]:
-        text = f"at least ${least[1]:.2f} per month, {_than_now(*least)}"
-        yield Line(about="cost", text=text, attention=least[1] > least[0])
+def _cost_lines(plan: Plan, configuration: Configuration | None) -> Iterator[SummaryLine]:
+    """Describe the function's minimum and maximum cost, because its traffic is not known."""
+    minimums = [round(demand.monthly_usd * demand.always, 2) if demand else 0.0 for demand in plan.instances]
+    if any(minimums) and plan.instances[1]:
+        text = f"at least ${minimums[1]:.2f} per month, {_describe_cost_change(*minimums)}"
+        yield SummaryLine(about="cost", text=text, attention=minimums[1] > minimums[0])
     if plan.changes_jobs and plan.jobs[1]:
         runs = plan.jobs_at_once
-        cost = f"${of_jobs(plan.jobs[1], runs).monthly_usd:.2f}"
+        cost = f"${job_demand(plan.jobs[1], runs).monthly_usd:.2f}"
         text = f"Jobs cost at most {cost} per month, if {runs} run continuously"
-        yield Line(about="cost", text=text, attention=True)
-    before, after = (None if one is None else round(one.monthly_usd, 2) for one in plan.instances)
+        yield SummaryLine(about="cost", text=text, attention=True)
+    before, after = (None if demand is None else round(demand.monthly_usd, 2) for demand in plan.instances)
     if after is None:
         if before:
-            yield Line(about="cost", text=f"up to ${before:.2f} per month less")
+            yield SummaryLine(about="cost", text=f"up to ${before:.2f} per month less")
         return
     if before is None:
-        most = (configuration and configuration.max_scale) or FunctionArgs.max_scale
-        change = f"if {most} replicas run continuously"
+        max_scale = (configuration and configuration.max_scale) or FunctionArgs.max_scale
+        change = f"if {max_scale} replicas run continuously"
     else:
-        change = _than_now(before, after)
+        change = _describe_cost_change(before, after)
     rises = before is not None and after > before
-    yield Line(about="cost", text=f"at most ${after:.2f} per month, {change}", attention=rises)
+    yield SummaryLine(about="cost", text=f"at most ${after:.2f} per month, {change}", attention=rises)
 
 
-def _than_now(before: float, after: float) -> str:
-    more = round(after - before, 2)
-    return f"${abs(more):.2f} {'more' if more > 0 else 'less'} than now" if more else "unchanged"
+def _describe_cost_change(before: float, after: float) -> str:
+    difference = round(after - before, 2)
+    return (
+        f"${abs(difference):.2f} {'more' if difference > 0 else 'less'} than now"
+        if difference
+        else "unchanged"
+    )
 
 
-def _some(names: list[str]) -> str:
+def _abbreviate(names: list[str]) -> str:
     """Return the first names of a list, and how many others there are."""
-    more = len(names) - _NAMED
-    return ", ".join(names[:_NAMED]) + (f" and {more} more" if more > 0 else "")
+    remaining = len(names) - _MAX_NAMES
+    return ", ".join(names[:_MAX_NAMES]) + (f" and {remaining} more" if remaining > 0 else "")

@@ -1,4 +1,4 @@
-"""Plans: the changes that an event would make, also to code, with the rights and demand affected. Pure.
+"""The data model of a plan: its steps, code changes, permissions and resource demand. Pure.
 
 A plan consists of the steps that the engine previews for the state after the event and its build.
 """
@@ -11,15 +11,15 @@ from functools import cached_property
 from itertools import product
 from typing import Any, Final
 
-from automation.events.configuration import JobLimits, cores, octets
+from automation.events.configuration import JobLimits, parse_cpu, parse_memory
 from automation.functions.verdicts import summarize_plan_line
 from components.manifests import function_connections, public_address
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
-# Rights that Kubernetes objects grant: Roles, bindings, IAM roles, Secrets in variables, connections,
+# Permissions that Kubernetes objects grant: Roles, bindings, IAM roles, Secrets in variables, connections and
 # public addresses.
 #
-# The rules of a Role and its bindings are separate rights, so a plan shows a change of either.
+# A Role's rules and its bindings are separate permissions, so a plan shows a change to either.
 
 _ROLES: Final = frozenset({"Role", "ClusterRole"})
 _BINDINGS: Final = frozenset({"RoleBinding", "ClusterRoleBinding"})
@@ -27,11 +27,11 @@ _IAM_ROLE: Final = "eks.amazonaws.com/role-arn"
 
 
 @dataclass(frozen=True)
-class Right:
+class Permission:
     """A permission of a role or an account."""
 
     holder: str
-    """Role, account or function that has the right."""
+    """The role, account or function that has the permission."""
     what: str
     configured: bool = False
     """Whether the function's configuration names it, as Secrets in variables and connections."""
@@ -40,54 +40,56 @@ class Right:
         return f"{self.holder}: {self.what}"
 
 
-def granted(manifest: Mapping[str, Any]) -> Iterator[Right]:
-    """Yield the rights that a role, a binding, a service account or a function's Service grants."""
+def granted_permissions(manifest: Mapping[str, Any]) -> Iterator[Permission]:
+    """Yield the permissions that a role, binding, service account or function's Service grants."""
     kind = manifest.get("kind")
     holder = f"{kind} {_name(manifest)}"
     if kind in _ROLES:
         for rule in manifest.get("rules") or ():
-            yield from (Right(holder, what) for what in _allowed(rule))
+            yield from (Permission(holder, action) for action in _rule_permissions(rule))
     elif kind in _BINDINGS:
         role = manifest.get("roleRef") or {}
         for subject in manifest.get("subjects") or ():
             account = f"{subject.get('kind')} {_name({'metadata': subject})}"
-            yield Right(account, f"has {role.get('kind')} {role.get('name')} by {holder}")
+            yield Permission(account, f"has {role.get('kind')} {role.get('name')} by {holder}")
     elif kind == "ServiceAccount":
         arn = ((manifest.get("metadata") or {}).get("annotations") or {}).get(_IAM_ROLE)
         if arn:
-            yield Right(holder, f"takes on {arn}")
+            yield Permission(holder, f"takes on {arn}")
     elif is_function(manifest):
         template = manifest["spec"]["template"]
         for container in template["spec"]["containers"]:
-            yield from (Right(holder, what, configured=True) for what in _secrets(container))
+            yield from (
+                Permission(holder, action, configured=True) for action in _secret_permissions(container)
+            )
         for name in function_connections.named((template.get("metadata") or {}).get("labels") or {}):
-            yield Right(holder, f"reach {name}", configured=True)
-        for what in public_address.rights((manifest.get("metadata") or {}).get("annotations") or {}):
-            yield Right(holder, what, configured=True)
+            yield Permission(holder, f"reach {name}", configured=True)
+        for action in public_address.rights((manifest.get("metadata") or {}).get("annotations") or {}):
+            yield Permission(holder, action, configured=True)
 
 
 def is_function(manifest: Mapping[str, Any]) -> bool:
-    """Return whether an object is a Knative Service, and no Service of Kubernetes itself."""
+    """Return whether an object is a Knative Service, as opposed to a core Kubernetes Service."""
     version = str(manifest.get("apiVersion"))
     return manifest.get("kind") == "Service" and version.startswith("serving.knative")
 
 
-def _secrets(container: Mapping[str, Any]) -> Iterator[str]:
-    """Yield one text for each entry of a Secret that a container's variables have."""
+def _secret_permissions(container: Mapping[str, Any]) -> Iterator[str]:
+    """Describe each Secret key that a container's variables read."""
     for variable in container.get("env") or ():
-        if place := (variable.get("valueFrom") or {}).get("secretKeyRef"):
-            yield f"read Secret {place['name']} (entry {place['key']})"
+        if reference := (variable.get("valueFrom") or {}).get("secretKeyRef"):
+            yield f"read Secret {reference['name']} (entry {reference['key']})"
 
 
-def _allowed(rule: Mapping[str, Any]) -> Iterator[str]:
-    """Yield one text for each verb on each resource, so that a plan shows what a wider rule adds."""
+def _rule_permissions(rule: Mapping[str, Any]) -> Iterator[str]:
+    """Describe each verb on each resource separately, so that a plan shows what a wider rule adds."""
     verbs = rule.get("verbs") or ()
     names = rule.get("resourceNames") or ("",)
     for verb, group, resource, name in product(
         verbs, rule.get("apiGroups") or ("",), rule.get("resources") or (), names
     ):
-        of = f"{resource}.{group}" if group else resource
-        yield f"{verb} {of}" + (f" named {name}" if name else "")
+        qualified = f"{resource}.{group}" if group else resource
+        yield f"{verb} {qualified}" + (f" named {name}" if name else "")
     yield from (f"{verb} {url}" for verb, url in product(verbs, rule.get("nonResourceURLs") or ()))
 
 
@@ -106,7 +108,7 @@ class Demand:
     cores: float = 0.0
     gib: float = 0.0
     always: float = 0.0
-    """Share of it that is there without calls, by the minimum scale."""
+    """The fraction that is requested without any traffic, because of the minimum scale."""
 
     def __add__(self, other: "Demand") -> "Demand":
         """Return the demand of both together."""
@@ -126,32 +128,32 @@ class Demand:
         }
 
 
-def demand(manifest: Mapping[str, Any]) -> Demand | None:
+def service_demand(manifest: Mapping[str, Any]) -> Demand | None:
     """Return the demand of a function's Knative Service; None for any other object."""
     if not is_function(manifest):
         return None
     template = manifest["spec"]["template"]
     scale = template["metadata"]["annotations"]
     pods = int(scale["autoscaling.knative.dev/max-scale"])
-    asked = [container["resources"]["requests"] for container in template["spec"]["containers"]]
+    requests = [container["resources"]["requests"] for container in template["spec"]["containers"]]
     return Demand(
-        pods * sum(cores(each["cpu"]) for each in asked),
-        pods * sum(octets(each["memory"]) for each in asked) / 2**30,
+        pods * sum(parse_cpu(request["cpu"]) for request in requests),
+        pods * sum(parse_memory(request["memory"]) for request in requests) / 2**30,
         int(scale.get("autoscaling.knative.dev/min-scale", 0)) / pods,
     )
 
 
-def of_jobs(limits: JobLimits, at_once: int) -> Demand:
-    """Return the demand of a function's runs as Jobs, if as many run as may at one time."""
-    return Demand(at_once * cores(limits.cpu), at_once * octets(limits.memory) / 2**30)
+def job_demand(limits: JobLimits, concurrency: int) -> Demand:
+    """Return the demand of a function's Jobs at their maximum concurrency."""
+    return Demand(concurrency * parse_cpu(limits.cpu), concurrency * parse_memory(limits.memory) / 2**30)
 
 
 NEW: Final = "new"
 CHANGED: Final = "changed"
 REMOVED: Final = "removed"
 
-_SENT_CHARACTERS: Final = 128 * 1024
-"""Characters of code that a plan has; lines of further files are only counted."""
+_MAX_DIFF_CHARACTERS: Final = 128 * 1024
+"""Maximum size of the diffs in a plan. For further files, only the line counts are included."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -197,7 +199,7 @@ class Step:
 
     @property
     def removes(self) -> bool:
-        """Whether an object goes, for good or for another one in its place; builds' Jobs always do."""
+        """Whether an object is deleted or replaced. Build Jobs do not count, as they always are."""
         return self.op in ("replace", "delete") and self.kind != "Job"
 
     def as_json(self) -> dict[str, object]:
@@ -228,8 +230,8 @@ class Plan:
     running: Demand | None = None
     """Demand of the function's instances, where only the limits of Jobs change."""
     harmed: float = 0
-    """Past calls that differ or fail with what the plan rolls out, as far as a trial has to tell."""
-    restored_rights: tuple[Right, ...] = ()
+    """Number of recorded invocations that differ or fail in the plan's replay test."""
+    restored_rights: tuple[Permission, ...] = ()
     """Permissions that a rollback gains although no object shows them."""
 
     @property
@@ -251,36 +253,38 @@ class Plan:
                 return instances
             instances = self.running, self.running
         before, after = (
-            (one or Demand()) + of_jobs(limits, self.jobs_at_once) if limits else one
-            for one, limits in zip(instances, self.jobs, strict=True)
+            (instance_demand or Demand()) + job_demand(limits, self.jobs_at_once)
+            if limits
+            else instance_demand
+            for instance_demand, limits in zip(instances, self.jobs, strict=True)
         )
         return before, after
 
     @cached_property
     def instances(self) -> tuple[Demand | None, Demand | None]:
         """Highest demand of the function's instances before and after; None where no Service is affected."""
-        before = (demand(step.before) for step in self.steps)
-        after = (demand(step.after) for step in self.steps)
+        before = (service_demand(step.before) for step in self.steps)
+        after = (service_demand(step.after) for step in self.steps)
         return next(filter(None, before), None), next(filter(None, after), None)
 
     @cached_property
-    def rights(self) -> tuple[tuple[Right, ...], tuple[Right, ...]]:
-        """Rights that are gained, and those that are lost, each sorted by its text."""
-        before = {right for step in self.steps for right in granted(step.before)}
-        after = {right for step in self.steps for right in granted(step.after)}
+    def rights(self) -> tuple[tuple[Permission, ...], tuple[Permission, ...]]:
+        """The permissions that are gained and those that are lost, each sorted by text."""
+        before = {permission for step in self.steps for permission in granted_permissions(step.before)}
+        after = {permission for step in self.steps for permission in granted_permissions(step.after)}
         after.update(self.restored_rights)
         return tuple(sorted(after - before, key=str)), tuple(sorted(before - after, key=str))
 
     def as_json(self) -> dict[str, object]:
-        """Return the steps, their counts, the demand, and the rights that are gained and lost."""
+        """Return the steps, their counts, the demand, and the permissions gained and lost."""
         gained, lost = self.rights
         return {
             "base_version": self.version,
             "changes": self.counts,
             "steps": [step.as_json() for step in self.steps],
             "demand": {
-                name: found and found.as_json()
-                for name, found in zip(("before", "after"), self.demand, strict=True)
+                name: demand and demand.as_json()
+                for name, demand in zip(("before", "after"), self.demand, strict=True)
             },
             "rights_gained": list(map(str, gained)),
             "rights_lost": list(map(str, lost)),
@@ -295,7 +299,7 @@ class FileChange:
     change: str
     """NEW, CHANGED or REMOVED."""
     lines: tuple[str, ...] | None
-    """Hunks of a unified diff; None: the file is no text, or too long to be compared."""
+    """Hunks of a unified diff. None if the file is binary or too long to compare."""
 
     @property
     def added(self) -> int | None:
@@ -324,13 +328,13 @@ class CodeChange:
 
     def as_json(self) -> dict[str, object]:
         """Return the fields of a plan's JSON."""
-        files, left = [], _SENT_CHARACTERS
-        for one in self.files:
-            size = sum(map(len, one.lines or ()))
-            sent = None if one.lines is None or size > left else list(one.lines)
-            left -= size if sent else 0
-            counts = {"added": one.added, "removed": one.removed}
-            files.append({"path": one.path, "change": one.change, **counts, "lines": sent})
+        files, budget = [], _MAX_DIFF_CHARACTERS
+        for file_change in self.files:
+            size = sum(map(len, file_change.lines or ()))
+            diff = None if file_change.lines is None or size > budget else list(file_change.lines)
+            budget -= size if diff else 0
+            counts = {"added": file_change.added, "removed": file_change.removed}
+            files.append({"path": file_change.path, "change": file_change.change, **counts, "lines": diff})
         return {
             "compared_with": self.since or None,
             "files": None if self.unknown else files,
@@ -352,7 +356,7 @@ class PendingApproval:
     time: datetime.datetime
     """Time of the event; an earlier event does not replace it."""
     at: datetime.datetime
-    """Time when the event was parked."""
+    """When the event started to wait for approval."""
     expires_at: datetime.datetime
     """Time from which the event counts as rejected."""
     rules: tuple[str, ...]
@@ -368,13 +372,13 @@ class PendingApproval:
     steps: tuple[str, ...] = ()
     """First steps of the plan, each as `op type name`."""
     rights_gained: tuple[str, ...] = ()
-    """First rights that accounts and roles would gain."""
+    """The first permissions that accounts and roles would gain."""
     by: str = ""
     """Name of the token that the event was sent with; empty: no token, or one without a name."""
     senders: tuple[str, ...] = ()
-    """Other names of whoever has sent the event: they may not approve it either."""
+    """Other names of the event's senders, who may not approve it either."""
     summary: tuple[str, ...] = ()
-    """The plan in people's words; empty: recorded by an older version."""
+    """The plan's summary lines. Empty if an older version recorded it."""
 
     def as_json(self) -> dict[str, object]:
         """Return the fields that users see; times are RFC 3339 in UTC."""
@@ -392,20 +396,20 @@ class PendingApproval:
             "steps": list(self.steps),
             "rights_gained": list(self.rights_gained),
             "summary": list(map(summarize_plan_line, self.summary)),
-            "approve": self.approval,
+            "approve": self.approval_instructions,
         }
 
     @property
-    def replaced_note(self) -> str:
-        """What the sender of an event should know that takes its place."""
-        who = f" by {self.by}" if self.by else ""
+    def superseded_note(self) -> str:
+        """A note for the sender of the event that supersedes this one."""
+        author = f" by {self.by}" if self.by else ""
         return (
-            f"this supersedes a change{who} that was pending approval ({self.plan_id}); resubmit that "
+            f"this supersedes a change{author} that was pending approval ({self.plan_id}); resubmit that "
             "change if it is still needed"
         )
 
     @property
-    def approval(self) -> str:
+    def approval_instructions(self) -> str:
         """Instructions for approving the plan."""
         event = f"resend event {self.id} from {self.source}"
         if self.outdated:

@@ -1,13 +1,13 @@
-"""The program of a function's stack: declares the components for a state.
+"""The program of a function's stack, which declares the components for a state.
 
-The stack's outputs are the recorded state and values for people. They depend on every resource, so that a
-stack never records a state that was not reached.
+The stack's outputs are the recorded state and values for users. They depend on every resource, so a stack
+never records a state that was not reached.
 """
 
 from dataclasses import replace
 from typing import Any, Final
 
-from automation.events.configuration import SCALE, Configuration, cores, octets
+from automation.events.configuration import SCALE_FIELDS, Configuration, parse_cpu, parse_memory
 from automation.events.model import Reply
 from automation.functions import public, record, reused_images
 from automation.functions.record import RECORD
@@ -28,7 +28,7 @@ from components.manifests.public_address import PublicAddress
 from components.settings.functions import SERVICE
 
 START_EVENTS: Final = "start_events"
-"""Output of a stack: where the events go that name a durable function."""
+"""Stack output with the URL that receives a durable function's start events."""
 PUBLIC_URL: Final = "public_url"
 """Output of a stack whose public address is open."""
 ADDRESS_TYPE: Final = type_token(public_address.API_VERSION, public_address.KIND)
@@ -43,15 +43,15 @@ def function_program(
     `before` is the state that the stack has recorded; None: a state with the same build.
     """
     builds = state.build, before.build if before else state.build
-    begun = len({build and (build.job_name, build.image) for build in builds}) == 1
+    is_same_build = len({build and (build.job_name, build.image) for build in builds}) == 1
     components = []
     if state.build and state.has_job:
-        build = replace(build_args(state, state.build, settings), begun=begun)
+        build = replace(build_args(state, state.build, settings), begun=is_same_build)
         components.append(build_component("build", build))
     if state.applied:
         function = function_args(state, state.applied, settings)
         components.append(function_component("function", function))
-    # Knative's revisions go with their Service.
+    # Knative deletes revisions together with their Service.
     must_exist = (type_token(SERVING, "Service"),) if state.names_revisions else ()
     observed = must_exist if before and _ready_revision(state) not in ("", _ready_revision(before)) else ()
     return Program(
@@ -67,21 +67,21 @@ def _ready_revision(state: FunctionState) -> str:
 
 
 def outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
-    """Return the stack's outputs: the state, and values for people."""
-    return {RECORD: record.dumps(state), **summary(state, settings)}
+    """Return the stack's outputs: the state, and values for users."""
+    return {RECORD: record.dumps(state), **readable_outputs(state, settings)}
 
 
-def summary(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
-    """Return the stack's outputs for people."""
+def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
+    """Return the stack's outputs for users."""
     name = state.function.name
     readable = {
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
-        "phase": state.standing.value,
+        "phase": state.visible_phase.value,
         "image": state.deployment.image if state.deployment else "",
         "service_name": name if state.deployment else "",
         "url": settings.url_of(name) if state.deployment else "",
-        PUBLIC_URL: public.url(state, settings),
+        PUBLIC_URL: public.public_url(state, settings),
         "job_name": state.build.job_name if state.build and state.has_job else "",
         START_EVENTS: start_events_url(state, settings),
     }
@@ -109,7 +109,7 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         image=build.image,
         reused_image=state.reuse.image if state.reuse else "",
         cache_repository=naming.image_repository(settings.registry, settings.cache_repository),
-        compiler=reused_images.compiler(state),
+        compiler=reused_images.compiler_tag(state),
         executor_image=settings.build.executor_image,
         monitor_image=settings.monitor_image,
         broker_url=settings.delivery.broker_uri,
@@ -143,24 +143,30 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     handler = "" if deployment.handler == DOCKERFILE.manifest else deployment.handler
     if handler and (configuration.http or configuration.public):
         handler = WEB + handler.removeprefix(WEB)
-    called = {"HANDLER": handler} if handler else {}
-    place = f"{settings.durable_url}/functions/{state.function.third_party_id}"
-    others = {"FUNCTIONS_URL": place} if FUNCTIONS in configuration.connections else {}
-    own, defaults = _durable(configuration, settings)
-    address, guards = _public(state, deployment, settings)
-    taken = (RESERVED_IF_DURABLE if configuration.durable else RESERVED).union(guards)
-    secrets = {each.name: (each.secret, each.key) for each in configuration.secrets if each.name not in taken}
+    handler_variable = {"HANDLER": handler} if handler else {}
+    functions_url = f"{settings.durable_url}/functions/{state.function.third_party_id}"
+    connection_variables = {"FUNCTIONS_URL": functions_url} if FUNCTIONS in configuration.connections else {}
+    durable_variables, defaults = _durable_variables(configuration, settings)
+    address, guards = _public_address(state, deployment, settings)
+    reserved = (RESERVED_IF_DURABLE if configuration.durable else RESERVED).union(guards)
+    secrets = {
+        reference.name: (reference.secret, reference.key)
+        for reference in configuration.secrets
+        if reference.name not in reserved
+    }
     variables = {
-        **called,
+        **handler_variable,
         "TIMEOUT_SECONDS": str(timeout),
-        **own,
-        **keeping_of(deployment, settings).variables(secrets),
+        **durable_variables,
+        **history_settings_of(deployment, settings).variables(secrets),
         **guards,
-        **{name: value for name, value in {**defaults, **others}.items() if name not in secrets},
-        **{name: value for name, value in configuration.env if name not in taken},
+        **{
+            name: value for name, value in {**defaults, **connection_variables}.items() if name not in secrets
+        },
+        **{name: value for name, value in configuration.env if name not in reserved},
     }
     percent, stable_revision = _traffic_split(state)
-    traced = telemetry.of_function(
+    telemetry_variables = telemetry.of_function(
         service=state.function.name,
         environment=settings.environment,
         namespace=settings.namespace,
@@ -178,16 +184,17 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         handler=handler,
         timeout_seconds=timeout,
         log_level=settings.function_log_level,
-        telemetry=tuple(traced.items()),
+        telemetry=tuple(telemetry_variables.items()),
         pull_secret=settings.pull_secret,
         trigger=settings.triggers,
         start_events_url=start_events_url(state, settings),
         report_context=bool(settings.delivery.scheduler_uri),
         report_refused=settings.function_report_refused,
         variables=tuple(variables.items()),
-        secret_variables=tuple((name, *place) for name, place in secrets.items()),
+        secret_variables=tuple((name, *reference) for name, reference in secrets.items()),
         schedules=tuple(
-            (each.name, each.cron, each.time_zone, each.payload) for each in configuration.schedules
+            (schedule.name, schedule.cron, schedule.time_zone, schedule.payload)
+            for schedule in configuration.schedules
         ),
         on=configuration.on,
         answers=configuration.answers,
@@ -198,10 +205,10 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         pending=rollout is not None,
         restarted=state.restarted or 0,
         percent=percent,
-        kept=tuple((one.number, one.revision) for one in state.deployments if one.is_tagged),
+        kept=tuple((tagged.number, tagged.revision) for tagged in state.deployments if tagged.is_tagged),
         stable_revision=stable_revision,
-        **_scale(configuration),
-        **_resources(configuration),
+        **_scale_args(configuration),
+        **_resource_args(configuration),
     )
 
 
@@ -217,80 +224,95 @@ def _traffic_split(state: FunctionState) -> tuple[int, str]:
     return (0, old_revision) if old_revision else (100, "")
 
 
-def trial_job(state: FunctionState, settings: AutomationSettings) -> dict[str, Any]:
-    """Return the Job of the function's trial. It is not in the stack, whose history would keep its calls."""
+def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[str, Any]:
+    """Return the Job of the function's replay test.
+
+    It is not part of the stack, because the stack's history would retain its invocations.
+    """
     assert state.trial is not None
     assert state.serving is not None
-    old, new = (function_args(state, one, settings) for one in (state.serving, state.trial.candidate))
-    name = trial_job_name(state)
+    old, new = (
+        function_args(state, deployment, settings) for deployment in (state.serving, state.trial.candidate)
+    )
+    name = replay_test_job_name(state)
     return trial.job(trial.TrialArgs(name=name, old=old, new=new, monitor_image=settings.monitor_image))
 
 
-def trial_job_name(state: FunctionState) -> str:
-    """Return the name of that Job; empty if there was no trial."""
+def replay_test_job_name(state: FunctionState) -> str:
+    """Return the name of that Job, or an empty string if there is no replay test."""
     return f"trial-{naming.digest(str(state.function))}-{state.trial.id}" if state.trial else ""
 
 
-def keeping_of(deployment: Deployment | None, settings: AutomationSettings) -> Keeping:
-    """Return what is kept of a deployment's calls; nothing without one."""
-    own = (deployment.configuration.calls or Keeping()) if deployment else Keeping(off=True)
-    return own.within(settings.functions.keeping)
+def history_settings_of(deployment: Deployment | None, settings: AutomationSettings) -> Keeping:
+    """Return a deployment's invocation history settings. Without a deployment, history is off."""
+    function_settings = (deployment.configuration.calls or Keeping()) if deployment else Keeping(off=True)
+    return function_settings.within(settings.functions.keeping)
 
 
 def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:
-    """Return where the events go that name a durable function; empty: to the function."""
-    is_asked = settings.triggers and settings.functions.durable_events == SERVICE
-    return settings.start_events_url if is_asked and state.is_durable else ""
+    """Return the URL for a durable function's start events. Empty means the function itself."""
+    uses_control_plane = settings.triggers and settings.functions.durable_events == SERVICE
+    return settings.start_events_url if uses_control_plane and state.is_durable else ""
 
 
-def _durable(
+def _durable_variables(
     configuration: Configuration, settings: AutomationSettings
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the variables of a durable function: the platform's own, and defaults.
+    """Return a durable function's platform variables and default variables.
 
-    AWS's clients ask for keys, and the service for none: a run's own token is what counts.
+    AWS clients require access keys, but the control plane ignores them and checks the run's token.
     """
     if configuration.durable is None:
         return {}, {}
-    own = OwnOfDurable(AWS_ENDPOINT_URL_LAMBDA=settings.durable_url)
+    platform_variables = OwnOfDurable(AWS_ENDPOINT_URL_LAMBDA=settings.durable_url)
     regions = dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), settings.storage.region)
     keys = dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "durable")
-    return vars(own), {**regions, **keys}
+    return vars(platform_variables), {**regions, **keys}
 
 
-def _public(
+def _public_address(
     state: FunctionState, deployment: Deployment, settings: AutomationSettings
 ) -> tuple[PublicAddress | None, dict[str, str]]:
-    """Return the address of a public function, and the variables by which its wrapper guards it."""
-    callers, url = deployment.configuration.public, settings.public_url_of(state.function.name)
-    if callers is None or not url or not public.is_guarded(deployment):
+    """Return a public function's address, and the variables with which its wrapper protects it."""
+    authentication, url = deployment.configuration.public, settings.public_url_of(state.function.name)
+    if authentication is None or not url or not public.is_guarded(deployment):
         return None, {}
-    own = OwnOfPublic(
+    variables = OwnOfPublic(
         FUNCTION_PUBLIC_URL=url,
-        FUNCTION_TOKEN_FROM=callers.token_from,
-        FUNCTION_SIGNATURE_FROM=callers.signature_from,
+        FUNCTION_TOKEN_FROM=authentication.token_from,
+        FUNCTION_SIGNATURE_FROM=authentication.signature_from,
     )
     if state.configuration.public is None:  # withdrawn while the revision still runs
-        return None, vars(own)
-    asks, is_open = callers.token_from or callers.signature_from, public.url(state, settings)
-    return PublicAddress(url=url, for_anybody=not asks, is_open=bool(is_open)), vars(own)
+        return None, vars(variables)
+    requires_authentication, is_open = (
+        authentication.token_from or authentication.signature_from,
+        public.public_url(state, settings),
+    )
+    return PublicAddress(url=url, for_anybody=not requires_authentication, is_open=bool(is_open)), vars(
+        variables
+    )
 
 
-def _scale(configuration: Configuration) -> dict[str, Any]:
+def _scale_args(configuration: Configuration) -> dict[str, Any]:
     """Return the configured scale options; the component has defaults for the others."""
-    said = {name: getattr(configuration, name) for name in SCALE}
-    return {name: value for name, value in said.items() if value is not None}
+    options = {name: getattr(configuration, name) for name in SCALE_FIELDS}
+    return {name: value for name, value in options.items() if value is not None}
 
 
-def _resources(configuration: Configuration) -> dict[str, Any]:
+def _resource_args(configuration: Configuration) -> dict[str, Any]:
     """Return the resources; a default request is lowered to a configured limit."""
     cpu, memory = FunctionArgs.requests
     limits = FunctionArgs.limits
-    most = (configuration.cpu_limit or limits[0], configuration.memory_limit or limits[1])
-    least = (configuration.cpu_request or cpu, configuration.memory_request or memory)
+    effective_limits = (configuration.cpu_limit or limits[0], configuration.memory_limit or limits[1])
+    requests = (configuration.cpu_request or cpu, configuration.memory_request or memory)
     fitting = (
-        least[0] if configuration.cpu_request else min(least[0], most[0], key=cores),
-        least[1] if configuration.memory_request else min(least[1], most[1], key=octets),
+        requests[0] if configuration.cpu_request else min(requests[0], effective_limits[0], key=parse_cpu),
+        requests[1]
+        if configuration.memory_request
+        else min(requests[1], effective_limits[1], key=parse_memory),
     )
-    raised = (max(fitting[0], most[0], key=cores), max(fitting[1], most[1], key=octets))
+    raised = (
+        max(fitting[0], effective_limits[0], key=parse_cpu),
+        max(fitting[1], effective_limits[1], key=parse_memory),
+    )
     return {"requests": fitting, "limits": raised}

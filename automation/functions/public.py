@@ -1,4 +1,4 @@
-"""Functions on the internet: which may be there, and when their address leads to them. Pure."""
+"""Public functions: which may be exposed to the internet, and when their address is open. Pure."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
@@ -13,19 +13,21 @@ from automation.source.languages import DOCKERFILE
 from components.manifests.function import FunctionArgs
 
 INSTANCES: Final = "public_instances"
-"""Field of a public function in the list of functions, with the result of `instances`."""
+"""Key of the result of `public_instances` in a function's list entry."""
 
 
-def url(state: FunctionState, settings: AutomationSettings) -> str:
-    """Return the address that leads to a function from outside now; empty: none.
+def public_url(state: FunctionState, settings: AutomationSettings) -> str:
+    """Return the address at which a function is currently reachable from outside, or "".
 
-    Only the wrapper of a public revision protects the address. So each revision that may get traffic has to
-    be public, and be known to have a wrapper.
+    Only the wrapper of a public revision protects the address. Each revision that may get traffic must
+    therefore be public and be known to have a wrapper.
     """
     if access.current_policy(state).public is None:
         return ""
     routable = access.routable(state)
-    if not routable or not all(is_guarded(one) and access.is_verified(one, state) for one in routable):
+    if not routable or not all(
+        is_guarded(deployment) and access.is_verified(deployment, state) for deployment in routable
+    ):
         return ""
     return settings.public_url_of(state.function.name)
 
@@ -33,8 +35,10 @@ def url(state: FunctionState, settings: AutomationSettings) -> str:
 def has_outdated_wrapper(state: FunctionState) -> bool:
     """Whether a public function runs an image that the platform built with a wrapper that can be bypassed."""
     return access.current_policy(state).public is not None and any(
-        one.configuration.public and one.content_hash and one.content_hash not in state.strict_wrappers
-        for one in access.routable(state)
+        deployment.configuration.public
+        and deployment.content_hash
+        and deployment.content_hash not in state.strict_wrappers
+        for deployment in access.routable(state)
     )
 
 
@@ -43,12 +47,12 @@ def is_guarded(deployment: Deployment) -> bool:
     return deployment.configuration.public is not None and deployment.handler != DOCKERFILE.manifest
 
 
-def instances(state: FunctionState) -> int:
-    """Return how many instances callers from outside can have a function start, now or after its build."""
+def public_instances(state: FunctionState) -> int:
+    """Return how many replicas outside callers can start, now or after the function's build."""
     if state.is_gone:
         return 0
-    running = (one.configuration for one in (state.deployment, state.serving) if one)
-    return max(_instances(one) for one in (state.configuration, *running))
+    running = (deployment.configuration for deployment in (state.deployment, state.serving) if deployment)
+    return max(_instances(configuration) for configuration in (state.configuration, *running))
 
 
 def _instances(configuration: Configuration) -> int:
@@ -56,9 +60,9 @@ def _instances(configuration: Configuration) -> int:
 
 
 def require_guards(decided: FunctionState, settings: AutomationSettings) -> None:
-    """Raise InvalidEvent if a function is to be public, and has no address or nothing to guard it."""
-    wanted, build = decided.configuration, decided.build
-    if wanted.public is None:
+    """Raise InvalidEvent if a function is to be public but has no address or no protection."""
+    configuration, build = decided.configuration, decided.build
+    if configuration.public is None:
         return
     problems = check_host_length(decided, settings.functions)
     if not settings.functions.domain:
@@ -66,45 +70,52 @@ def require_guards(decided: FunctionState, settings: AutomationSettings) -> None
             "spec.http.public: this environment has no domain for functions; use `http: {}`, or set "
             "functionDomain in the environment's stack"
         )
-    runs = build if build and build.is_live else decided.deployment
-    if runs and runs.handler == DOCKERFILE.manifest:
+    target = build if build and build.is_live else decided.deployment
+    if target and target.handler == DOCKERFILE.manifest:
         problems.append(
             "spec.http.public: an image built from a Dockerfile cannot prevent callers from "
             "impersonating the Broker; remove `public`, or start the server with a Procfile instead of "
             "the Dockerfile"
         )
-    named = {"tokenFrom": wanted.public.token_from, "signatureFrom": wanted.public.signature_from}
+    auth_variables = {
+        "tokenFrom": configuration.public.token_from,
+        "signatureFrom": configuration.public.signature_from,
+    }
     problems += [
         f"spec.http.{key}: the function has no variable {name}; store it with `kn-lambda secret set "
         f"{decided.function} {name}`, then deploy with `--secret {name}`"
-        for key, name in named.items()
-        if name and name not in wanted.variables
+        for key, name in auth_variables.items()
+        if name and name not in configuration.variables
     ]
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
 
 
-def require_room(
+def require_quota(
     before: FunctionState,
     decided: FunctionState,
     settings: AutomationSettings,
-    listed: Callable[[str], Iterable[Mapping[str, Any]]],
+    list_functions: Callable[[str], Iterable[Mapping[str, Any]]],
 ) -> None:
-    """Raise InvalidEvent if more public instances take a third party beyond its limit.
+    """Raise InvalidEvent if more public replicas would exceed the tenant's quota.
 
-    `listed` returns a third party's part of the list of functions.
+    `list_functions` returns a tenant's entries in the list of functions.
     """
-    wanted, function = instances(decided), decided.function
-    if wanted <= instances(before):
+    requested, function = public_instances(decided), decided.function
+    if requested <= public_instances(before):
         return
-    owner = function.third_party_id
-    most = settings.functions.public_instances_of(owner)
-    others = sum(one.get(INSTANCES, 0) for one in listed(owner) if one["parser_id"] != function.parser_id)
-    if wanted + others > most:
-        left = max(0, most - others)
-        remedy = f"set spec.scaling.maxReplicas to {left}" if left else "remove `public`"
+    tenant = function.third_party_id
+    limit = settings.functions.public_instances_of(tenant)
+    others = sum(
+        entry.get(INSTANCES, 0)
+        for entry in list_functions(tenant)
+        if entry["parser_id"] != function.parser_id
+    )
+    if requested + others > limit:
+        available = max(0, limit - others)
+        remedy = f"set spec.scaling.maxReplicas to {available}" if available else "remove `public`"
         raise InvalidEvent(
-            f"spec.http.public: the public functions of {owner} are limited to {most} replicas in total; "
-            f"this function requests {wanted} and the others use {others}; {remedy}, or raise "
+            f"spec.http.public: the public functions of {tenant} are limited to {limit} replicas in total; "
+            f"this function requests {requested} and the others use {others}; {remedy}, or raise "
             "functionPublicInstances in the environment's stack"
         )

@@ -1,4 +1,4 @@
-"""Earlier revisions that a function remembers, and how a rollback finds one of them. Pure."""
+"""The earlier revisions that a function retains, and how a rollback selects one. Pure."""
 
 from dataclasses import replace
 from typing import Final
@@ -13,86 +13,102 @@ from automation.functions.state import (
     Rollout,
 )
 
-KEPT: Final = 10
-"""Earlier deployments that a function remembers for rollbacks."""
+HISTORY_LIMIT: Final = 10
+"""Number of earlier deployments that a function retains for rollbacks."""
 
-MOST_AWAITED: Final = 40
-"""Older ones that it remembers because durable runs need them. Each takes a kilobyte of the record."""
+MAX_PINNED_BY_RUNS: Final = 40
+"""Maximum number of older ones retained for durable runs. Each adds a kilobyte to the record."""
 
 
-def specified(state: FunctionState, deployment: Deployment) -> FunctionState:
+def with_configuration_of(state: FunctionState, deployment: Deployment) -> FunctionState:
     """Return the state with the configuration of an earlier deployment.
 
     The handler's name is known of the present deployment only; for another one, its next build detects it.
     """
-    same = state.deployment is not None and state.deployment.handler == deployment.handler
-    handler = state.handler if same else None
+    is_same_handler = state.deployment is not None and state.deployment.handler == deployment.handler
+    handler = state.handler if is_same_handler else None
     return replace(state, configuration=deployment.configuration, handler=handler)
 
 
-def kept(
+def prune_history(
     deployments: tuple[Deployment, ...], rollout: Rollout, awaited: frozenset[int]
 ) -> tuple[Deployment, ...]:
     """Return the last 10 deployments, the stable one among them, and older ones that durable runs need."""
     stable = {rollout.stable} if rollout.stable_revision else set[int]()
-    recent = KEPT - sum(one.number in stable for one in deployments[:-KEPT])
+    recent = HISTORY_LIMIT - sum(deployment.number in stable for deployment in deployments[:-HISTORY_LIMIT])
     older = deployments[:-recent]
-    needed = [one.number for one in older if one.number in awaited][-MOST_AWAITED:]
-    return (*(one for one in older if one.number in stable.union(needed)), *deployments[-recent:])
+    needed = [deployment.number for deployment in older if deployment.number in awaited][-MAX_PINNED_BY_RUNS:]
+    return (
+        *(deployment for deployment in older if deployment.number in stable.union(needed)),
+        *deployments[-recent:],
+    )
 
 
-def target_of(state: FunctionState, event: FunctionRollback) -> Deployment:
-    """Return the deployment that a rollback of a function that runs leads to. Raises InvalidEvent."""
+def rollback_target(state: FunctionState, event: FunctionRollback) -> Deployment:
+    """Return the deployment that a running function rolls back to. Raises InvalidEvent."""
     assert state.deployment is not None
-    return _named(state, event.revision) if event.revision else _before(state, state.deployment)
+    return (
+        _find_named(state, event.revision) if event.revision else _previous_healthy(state, state.deployment)
+    )
 
 
-def _before(state: FunctionState, running: Deployment) -> Deployment:
-    """Return the last deployment that worked before the running one, and runs something else.
+def _previous_healthy(state: FunctionState, running: Deployment) -> Deployment:
+    """Return the last healthy deployment before the running one that differs from it.
 
-    A restored deployment stands where it stood first, so that each further rollback goes further back.
+    A restored deployment takes its original position, so each further rollback goes further back.
     """
-    original = state.original(running)
-    for one in reversed(state.previous):
-        if one.number < original and one.ready_at and not one.failure and not one.runs_as(running):
-            return one
+    original = state.original_number(running)
+    for deployment in reversed(state.previous):
+        if (
+            deployment.number < original
+            and deployment.ready_at
+            and not deployment.failure
+            and not deployment.runs_as(running)
+        ):
+            return deployment
     others = ", ".join(
-        f"{one.number} (failed)" if one.failure else str(one.number)
-        for one in state.previous
-        if state.original(one) == one.number != original
+        f"{deployment.number} (failed)" if deployment.failure else str(deployment.number)
+        for deployment in state.previous
+        if state.original_number(deployment) == deployment.number != original
     )
-    said = "no earlier healthy revision"
+    summary = "no earlier healthy revision"
     raise InvalidEvent(
-        f"cannot roll back {state.function}: {said} (it runs the code and settings of revision {original})"
+        f"cannot roll back {state.function}: {summary} (it runs the code and settings of revision {original})"
         + (f"; specify one of these revisions instead: {others}" if others else ""),
-        public=said,
+        public=summary,
     )
 
 
-def _named(state: FunctionState, revision: str) -> Deployment:
+def _find_named(state: FunctionState, revision: str) -> Deployment:
     """Return the deployment that the event names."""
-    known = state.deployments
-    numbered = [one for one in known if revision == str(one.number)]
+    deployments = state.deployments
+    numbered = [deployment for deployment in deployments if revision == str(deployment.number)]
     # Senders may number their events: a revision's number takes precedence over an event's id.
-    found = numbered or [one for one in known if revision in _names(one)] or _as_of(state, revision)
-    if found:
-        return found[-1]
-    allowed = ", ".join(f"{one.number} (event {one.cause or 'not recorded'})" for one in known)
-    said = f"revision: {revision!r} not found in {state.function}"
-    raise InvalidEvent(f"{said}; allowed: {allowed}", public=said)
+    matches = (
+        numbered
+        or [deployment for deployment in deployments if revision in _aliases(deployment)]
+        or _deployments_of_event(state, revision)
+    )
+    if matches:
+        return matches[-1]
+    allowed = ", ".join(
+        f"{deployment.number} (event {deployment.cause or 'not recorded'})" for deployment in deployments
+    )
+    summary = f"revision: {revision!r} not found in {state.function}"
+    raise InvalidEvent(f"{summary}; allowed: {allowed}", public=summary)
 
 
-def _as_of(state: FunctionState, event_id: str) -> list[Deployment]:
+def _deployments_of_event(state: FunctionState, event_id: str) -> list[Deployment]:
     """Return the deployments of an event by its build, else those that existed when it was handled."""
-    seen = next((one for one in reversed(state.handled) if one.id == event_id), None)
-    if seen is None:
+    handled = next((entry for entry in reversed(state.handled) if entry.id == event_id), None)
+    if handled is None:
         return []
-    build_id = seen.fields.get("build_id")
-    built = [one for one in state.deployments if build_id and one.build_id == build_id]
-    return built or [one for one in state.deployments if one.deployed_at <= seen.at]
+    build_id = handled.fields.get("build_id")
+    built = [deployment for deployment in state.deployments if build_id and deployment.build_id == build_id]
+    return built or [deployment for deployment in state.deployments if deployment.deployed_at <= handled.at]
 
 
-def _names(deployment: Deployment) -> tuple[str, ...]:
-    """Return the names of a deployment beside its number: digest, build id, content hash and event id."""
+def _aliases(deployment: Deployment) -> tuple[str, ...]:
+    """Return a deployment's other identifiers: digest, build ID, content hash and event ID."""
     digest = deployment.image.partition("@")[2]
     return digest, deployment.build_id, deployment.content_hash, deployment.cause

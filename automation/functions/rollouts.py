@@ -1,4 +1,4 @@
-"""Rollouts: a new revision is tried, gets the traffic in steps, or is given up. Pure."""
+"""Rollouts: a new revision is replay-tested, gets traffic in steps, or is rolled back. Pure."""
 
 import datetime
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from automation.events.model import (
 )
 from automation.functions import access, held_settings, replies
 from automation.functions.replies import Decision
-from automation.functions.revisions import kept, specified
+from automation.functions.revisions import prune_history, with_configuration_of
 from automation.functions.state import (
     TOO_MANY_FAILED_CALLS,
     ApplyStack,
@@ -35,55 +35,55 @@ from components import naming
 from components.manifests.function import WEB
 from components.manifests.kept_calls import Keeping
 
-# When a new revision is given up: it fails for a while, is late, or too many of its calls fail.
+# When a new revision is rolled back: it keeps failing, is late, or too many of its invocations fail.
 
-FAILED_FOR: Final = datetime.timedelta(seconds=30)
+FAILURE_GRACE: Final = datetime.timedelta(seconds=30)
 """Time for which Knative must report a revision as failed.
 
 Its image may arrive late, and its pod may restart.
 """
 
 NO_LIMIT: Final = 100
-"""Percentage of failed calls that no revision exceeds: with it a function has no limit."""
+"""A failure percentage that no revision can exceed, which disables the limit."""
 
-_MESSAGE_CHARACTERS: Final = 1000
+_MAX_MESSAGE_CHARACTERS: Final = 1000
 
 
 def limit_of(deployment: Deployment, policy: RolloutPolicy) -> FailureLimit | None:
-    """Return the function's limit for failed calls, else the environment's; None if there is none."""
+    """Return the function's failure limit, or else the environment's, or None."""
     limit = deployment.configuration.failures or policy.failures
     return limit if limit and limit.percent < NO_LIMIT else None
 
 
-def failure_of(rollout: Rollout, seen: RolloutObserved, now: datetime.datetime) -> str:
+def rollback_reason(rollout: Rollout, observation: RolloutObserved, now: datetime.datetime) -> str:
     """Return why a deployment has to be rolled back; empty if it does not."""
     policy = rollout.policy
-    if failing := _failing(rollout, seen):
-        return failing
-    if seen.ready:
+    if rate_failure := _failure_rate_reason(rollout, observation):
+        return rate_failure
+    if observation.ready:
         return ""
     # If two revisions fail in a row, the condition is older than the second revision.
-    if seen.failed_since is not None and (
-        seen.final or now - max(seen.failed_since, rollout.began_at) >= FAILED_FOR
+    if observation.failed_since is not None and (
+        observation.final or now - max(observation.failed_since, rollout.began_at) >= FAILURE_GRACE
     ):
-        return (seen.message or "Knative reports that the revision failed")[:_MESSAGE_CHARACTERS]
-    late = now - rollout.began_at >= datetime.timedelta(seconds=policy.ready_within_seconds)
-    if rollout.step_at is None and late:
-        told = f": {seen.message}" if seen.message else ""
-        return f"the revision was not ready within {policy.ready_within_seconds} s{told}"[
-            :_MESSAGE_CHARACTERS
+        return (observation.message or "Knative reports that the revision failed")[:_MAX_MESSAGE_CHARACTERS]
+    is_late = now - rollout.began_at >= datetime.timedelta(seconds=policy.ready_within_seconds)
+    if rollout.step_at is None and is_late:
+        detail = f": {observation.message}" if observation.message else ""
+        return f"the revision was not ready within {policy.ready_within_seconds} s{detail}"[
+            :_MAX_MESSAGE_CHARACTERS
         ]
     return ""
 
 
-def _failing(rollout: Rollout, seen: RolloutObserved) -> str:
-    """Return that too many calls of a revision fail; empty if not, or if calls are not counted."""
+def _failure_rate_reason(rollout: Rollout, observation: RolloutObserved) -> str:
+    """Return a message if too many of a revision's invocations fail, or an empty string."""
     limit = rollout.policy.failures
-    if limit is None or rollout.step_at is None or seen.calls < max(1, limit.min_calls):
+    if limit is None or rollout.step_at is None or observation.calls < max(1, limit.min_calls):
         return ""
-    if seen.failed_calls * 100 <= limit.percent * seen.calls:
+    if observation.failed_calls * 100 <= limit.percent * observation.calls:
         return ""
-    return f"{seen.failed_calls} of {seen.calls} {TOO_MANY_FAILED_CALLS} {limit.percent} %"
+    return f"{observation.failed_calls} of {observation.calls} {TOO_MANY_FAILED_CALLS} {limit.percent} %"
 
 
 def watched_until(rollout: Rollout) -> datetime.datetime | None:
@@ -101,21 +101,21 @@ def watched_until(rollout: Rollout) -> datetime.datetime | None:
 # rollback, are decided here. Revisions keep the names that Knative gives them, recorded when they are first
 # ready: Knative refuses another template under a known name.
 
-WHOLE: Final = 100
+ALL_TRAFFIC: Final = 100
 
-AGAIN: Final = "begun again, as its Knative Service was gone"
-"""Reason that a deployment gets if that happens during its rollout."""
+RESTARTED_REASON: Final = "begun again, as its Knative Service was gone"
+"""The reason added to a deployment whose Service was lost during its rollout."""
 
-_WITHOUT_STEPS: Final = (
+_NO_CANARY_NOTE: Final = (
     "the new revision receives all traffic without canary steps, because the previous revision admits "
     "callers that the new one rejects"
 )
 
-USUAL_START: Final = datetime.timedelta(seconds=5)
+TYPICAL_START_TIME: Final = datetime.timedelta(seconds=5)
 """How long revisions usually take until they are ready."""
 
 
-def deployed(
+def start_rollout(
     transition: Transition,
     state: FunctionState,
     deployment: Deployment,
@@ -124,24 +124,24 @@ def deployed(
     restoring: bool = False,
     at_once: bool = False,
 ) -> FunctionState:
-    """Return the state with a new deployment; the present one is remembered.
+    """Return the state with a new deployment, and the current one moved to the history.
 
-    `steps` are its shares of the traffic if they differ from the policy's. A restored deployment gets all of
-    the traffic once it is ready. Until then the present one gets none if it has only a share.
+    `steps` are its traffic steps if they differ from the policy's. A restored deployment gets all traffic
+    once it is ready. Until then, the current one gets none if it is only a canary.
 
     There are no steps with `at_once`, if the stable revision admits callers that the new one rejects, or if
-    it has failed to start again.
+    the stable revision has failed to restart.
     """
     stable, stable_revision = _stable(state)
-    shared = state.rollout is not None and not state.rollout.has_arrived
+    is_split = state.rollout is not None and not state.rollout.has_arrived
     policy = deployment.configuration.rollout or transition.policy
     policy = replace(policy, failures=limit_of(deployment, transition.policy))
-    at_once = at_once or restoring or access.restricts_access(deployment, state.numbered(stable))
+    at_once = at_once or restoring or access.restricts_access(deployment, state.find_deployment(stable))
     is_stable_down = bool(state.rollout and state.rollout.failure and not stable_revision)
     steps = () if at_once or is_stable_down or not stable else steps or policy.steps
     rollout = Rollout(
         policy=policy,
-        percent=0 if restoring and shared and stable_revision else (*steps, WHOLE)[0],
+        percent=0 if restoring and is_split and stable_revision else (*steps, ALL_TRAFFIC)[0],
         steps=steps[1:],
         stable=stable,
         stable_revision=stable_revision,
@@ -149,23 +149,23 @@ def deployed(
     )
     numbered = replace(
         deployment,
-        number=max((one.number for one in state.deployments), default=0) + 1,
+        number=max((earlier.number for earlier in state.deployments), default=0) + 1,
         cause=transition.cause,
         deployed_at=transition.now,
         revision="",
         ready_at=None,
         failure="",
     )
-    previous = kept(state.deployments, rollout, transition.awaited)
+    previous = prune_history(state.deployments, rollout, transition.awaited)
     # Knative makes no new revision of an unchanged template, and the old instances would keep their Secrets.
     is_unchanged = state.deployment is not None and deployment.runs_as(state.deployment)
-    is_held = shared and state.rollout is not None and state.rollout.percent == 0
+    has_no_traffic = is_split and state.rollout is not None and state.rollout.percent == 0
     restarted = numbered.number if is_unchanged else state.restarted
     state = replace(state, deployment=numbered, previous=previous, rollout=rollout, restarted=restarted)
     if (
         stable_revision
         and deployment.configuration.public
-        and (is_held or not _may_get_public_traffic(state))
+        and (has_no_traffic or not _may_get_public_traffic(state))
     ):
         return replace(state, rollout=replace(rollout, percent=0, steps=steps))
     return state
@@ -174,11 +174,11 @@ def deployed(
 def _may_get_public_traffic(state: FunctionState) -> bool:
     """Whether a public function's new revision may get traffic as soon as Knative finds it ready.
 
-    Otherwise it starts with 0 % until the service has seen it ready, and the address can stay open.
+    Otherwise it starts at 0% until the control plane has seen it ready, so the address can stay open.
     """
     routable = access.routable(state)
-    is_open = all(one.configuration.public for one in routable)
-    return not is_open or all(access.is_verified(one, state) for one in routable)
+    is_open = all(deployment.configuration.public for deployment in routable)
+    return not is_open or all(access.is_verified(deployment, state) for deployment in routable)
 
 
 def roll_out(
@@ -188,56 +188,60 @@ def roll_out(
     steps: tuple[int, ...],
     reply: Callable[[FunctionState], Reply],
 ) -> Decision:
-    """Roll out what an event leads to and answer by `reply`, unless it has to pass a trial first."""
-    trial = _trial(transition, state, deployment, steps)
+    """Roll out a deployment and reply with `reply`, unless it must first pass a replay test."""
+    trial = _required_replay_test(transition, state, deployment, steps)
     if trial and not trial.passes:
-        held = held_settings.withheld(replace(state, trial=trial), transition.state.configuration)
-        return transition.commit(held, replies.held(state.function, trial))
+        waiting_state = held_settings.without_candidate_settings(
+            replace(state, trial=trial), transition.state.configuration
+        )
+        return transition.commit(waiting_state, replies.awaiting_replay_test(state.function, trial))
     state = (
-        _tried(transition, state, trial) if trial else deployed(transition, state, deployment, steps=steps)
+        _roll_out_candidate(transition, state, trial)
+        if trial
+        else start_rollout(transition, state, deployment, steps=steps)
     )
     policy = deployment.configuration.rollout or transition.policy
     skips_steps = (steps or policy.steps) and _restricts_access(state)
-    return transition.commit(state, reply(state).with_notes([_WITHOUT_STEPS] if skips_steps else []))
+    return transition.commit(state, reply(state).with_notes([_NO_CANARY_NOTE] if skips_steps else []))
 
 
 def _restricts_access(state: FunctionState) -> bool:
     """Whether the newest revision rejects callers that the stable one admits."""
     if state.deployment is None or state.rollout is None:
         return False
-    return access.restricts_access(state.deployment, state.numbered(state.rollout.stable))
+    return access.restricts_access(state.deployment, state.find_deployment(state.rollout.stable))
 
 
-def end_trial(transition: Transition) -> Decision:
-    """Record a trial's verdict, and roll out what passes."""
-    before, ended = transition.state, transition.stimulus
-    assert isinstance(ended, TrialEnded)
-    if before.trial is None or before.trial.id != ended.id or not before.trial.is_running:
+def end_replay_test(transition: Transition) -> Decision:
+    """Record a replay test's verdict, and roll out its candidate if it passed."""
+    before, result = transition.state, transition.stimulus
+    assert isinstance(result, TrialEnded)
+    if before.trial is None or before.trial.id != result.id or not before.trial.is_running:
         return Decision(before, ())
-    trial = replace(before.trial, verdict=ended.verdict)
-    state = _tried(transition, before, trial) if trial.passes else replace(before, trial=trial)
-    apply = ApplyStack(message=f"replay test {trial.id}: {ended.verdict.text}")
+    trial = replace(before.trial, verdict=result.verdict)
+    state = _roll_out_candidate(transition, before, trial) if trial.passes else replace(before, trial=trial)
+    apply = ApplyStack(message=f"replay test {trial.id}: {result.verdict.text}")
     return Decision(with_author(before, state, None), (apply,))
 
 
-def _promote_tried(transition: Transition, event: FunctionPromote) -> Decision:
-    """Roll out the deployment of a trial. It is named, as who promotes a canary does not mean it."""
+def _promote_candidate(transition: Transition, event: FunctionPromote) -> Decision:
+    """Roll out a replay test's candidate. The event must name it, to distinguish it from a canary."""
     state, trial = transition.state, transition.state.trial
     if trial is None or trial.id != event.trial or not trial.is_open:
-        other = f"; the open replay test is {trial.id}" if trial and trial.is_open else "; deploy it again"
+        hint = f"; the open replay test is {trial.id}" if trial and trial.is_open else "; deploy it again"
         raise InvalidEvent(
-            f"trial: {state.function} has no change waiting in replay test {event.trial}{other}"
+            f"trial: {state.function} has no change waiting in replay test {event.trial}{hint}"
         )
-    state = _tried(transition, replace(state, desired_at=transition.time), trial)
+    state = _roll_out_candidate(transition, replace(state, desired_at=transition.time), trial)
     return transition.commit(state, replies.service_created(state))
 
 
-def _tried(transition: Transition, state: FunctionState, trial: Trial) -> FunctionState:
-    """Return the state with the deployment of a trial, which keeps the event that wanted it as its cause."""
-    wanted = replace(state, configuration=trial.candidate.configuration)
+def _roll_out_candidate(transition: Transition, state: FunctionState, trial: Trial) -> FunctionState:
+    """Return the state with a replay test's candidate deployed. Its cause stays the original event."""
+    next_state = replace(state, configuration=trial.candidate.configuration)
     if state.build and state.build.is_live and not trial.is_built:
-        wanted = replace(state, configuration=_with_changes(state, trial.candidate.configuration))
-    state = deployed(transition, wanted, trial.candidate, steps=trial.canary)
+        next_state = replace(state, configuration=_with_changes(state, trial.candidate.configuration))
+    state = start_rollout(transition, next_state, trial.candidate, steps=trial.canary)
     assert state.deployment is not None
     deployment = replace(state.deployment, cause=trial.candidate.cause)
     return replace(state, deployment=deployment, trial=replace(trial, revision=deployment.number))
@@ -248,37 +252,36 @@ def _with_changes(state: FunctionState, tested: Configuration) -> Configuration:
     assert state.deployment is not None
     running = state.deployment.configuration
     names = running.settings | tested.settings
-    changed = [name for name in names if running.having(tested, [name]) != running]
-    return state.configuration.having(tested, changed)
+    changed = [name for name in names if running.with_settings_from(tested, [name]) != running]
+    return state.configuration.with_settings_from(tested, changed)
 
 
-def remade(transition: Transition) -> FunctionState:
-    """Return the state of a function whose Knative Service is gone, and with it the names of its revisions.
+def restart_after_service_loss(transition: Transition) -> FunctionState:
+    """Return the state of a function whose Knative Service and revisions are gone.
 
-    The newest one begins again. If it had a share of the traffic, it gets that once the one with the rest is
-    ready.
+    The newest deployment starts again. If it was a canary, it gets its share once the stable one is ready.
     """
     state, deployment, rollout = transition.state, transition.state.deployment, transition.state.rollout
     assert deployment is not None
     if rollout is None or rollout.has_arrived:
         policy = deployment.configuration.rollout or transition.policy
-        again = Rollout(policy=policy, began_at=transition.now)
+        restarted = Rollout(policy=policy, began_at=transition.now)
     else:
-        again = replace(
+        restarted = replace(
             rollout,
-            percent=rollout.percent or WHOLE,
+            percent=rollout.percent or ALL_TRAFFIC,
             stable_revision="",
             began_at=transition.now,
             step_at=None,
             failure="",
         )
-        reason = deployment.reason.removesuffix(AGAIN).removesuffix("; ")
-        deployment = replace(deployment, reason="; ".join(filter(None, [reason, AGAIN])))
+        reason = deployment.reason.removesuffix(RESTARTED_REASON).removesuffix("; ")
+        deployment = replace(deployment, reason="; ".join(filter(None, [reason, RESTARTED_REASON])))
     return replace(
         state,
         deployment=replace(deployment, revision=""),
-        previous=tuple(replace(one, revision="") for one in state.previous),
-        rollout=again,
+        previous=tuple(replace(earlier, revision="") for earlier in state.previous),
+        rollout=restarted,
     )
 
 
@@ -299,67 +302,75 @@ def after_interruption(state: FunctionState, now: datetime.datetime) -> Function
         rollout = replace(rollout, stable_revision=deployment.revision)
     if not rollout.stable_revision:
         return replace(state, interrupted=deployment.number)
-    steps = (rollout.percent, *rollout.steps) if 0 < rollout.percent < WHOLE else rollout.steps
-    held = replace(rollout, percent=0, steps=steps, step_at=None, began_at=now)
-    return replace(state, deployment=replace(deployment, revision=""), rollout=held)
+    steps = (rollout.percent, *rollout.steps) if 0 < rollout.percent < ALL_TRAFFIC else rollout.steps
+    paused = replace(rollout, percent=0, steps=steps, step_at=None, began_at=now)
+    return replace(state, deployment=replace(deployment, revision=""), rollout=paused)
 
 
-def lose_service(transition: Transition) -> Decision:
-    """Forget the revisions of a Service that is gone. It comes back by healing, or with the next change."""
+def record_service_loss(transition: Transition) -> Decision:
+    """Forget the revisions of a missing Service. Drift repair or the next change recreates it."""
     if transition.state.deployment is None:
         return Decision(transition.state, ())
-    return Decision(remade(transition), (ApplyStack(message="its Knative Service is missing", records=True),))
+    return Decision(
+        restart_after_service_loss(transition),
+        (ApplyStack(message="its Knative Service is missing", records=True),),
+    )
 
 
 def observe(transition: Transition) -> Decision:
     """Continue or roll back the rollout, depending on the Knative Service's status."""
-    state, seen = transition.state, transition.stimulus
-    assert isinstance(seen, RolloutObserved)
+    state, observation = transition.state, transition.stimulus
+    assert isinstance(observation, RolloutObserved)
     deployment, rollout = state.deployment, state.rollout
-    if deployment is None or state.applied is None or seen.number != state.applied.number:
+    if deployment is None or state.applied is None or observation.number != state.applied.number:
         return Decision(state, ())
-    if rollout is not None and seen.at and seen.at < rollout.began_at:
-        return Decision(state, ())  # of the Service that was there before it was lost, and made again
-    if seen.blocked and (unblocked := _unblock_route(state, seen.blocked, transition.now)) != state:
-        message = f"{seen.blocked.failed_revision} failed and was removed from the Route"
+    if rollout is not None and observation.at and observation.at < rollout.began_at:
+        return Decision(state, ())  # it is from the Service that was lost and has been recreated
+    if (
+        observation.blocked
+        and (unblocked := _unblock_route(state, observation.blocked, transition.now)) != state
+    ):
+        message = f"{observation.blocked.failed_revision} failed and was removed from the Route"
         return Decision(unblocked, (ApplyStack(message=message),))
     if rollout is not None and rollout.awaits_stable:
-        return _applied(state, _joined(state, rollout, seen, transition.now))
-    if seen.ready and not (deployment.revision and deployment.ready_at):
-        deployment = replace(deployment, revision=seen.revision, ready_at=transition.now)
+        return _apply_if_changed(state, _observe_stable_restart(state, rollout, observation, transition.now))
+    if observation.ready and not (deployment.revision and deployment.ready_at):
+        deployment = replace(deployment, revision=observation.revision, ready_at=transition.now)
     after = replace(state, deployment=deployment)
-    if seen.ready and access.needs_probe(state):
+    if observation.ready and access.needs_probe(state):
         after = replace(after, probed=deployment.number)
-    if seen.unprotected:
+    if observation.unprotected:
         # An earlier release opened the address without a probe. Without `ready_at` it closes.
         after = replace(after, deployment=replace(deployment, ready_at=None))
         rollout = rollout or Rollout(policy=transition.policy, began_at=transition.now)
         rollout = replace(rollout, step_at=None)
     if rollout is not None:
-        at = min(seen.at or transition.now, transition.now)
-        if rollout.step_at and at < rollout.step_at:
+        observed_at = min(observation.at or transition.now, transition.now)
+        if rollout.step_at and observed_at < rollout.step_at:
             return Decision(state, ())  # a later status was recorded before
-        reason = failure_of(rollout, seen, at)
+        reason = rollback_reason(rollout, observation, observed_at)
         after = (
-            _given_up(transition, after, rollout, reason, seen)
+            _roll_back(transition, after, rollout, reason, observation)
             if reason
-            else _advanced(after, rollout, seen.ready, at, transition.now)
+            else _advance(after, rollout, observation.ready, observed_at, transition.now)
         )
-    return _applied(state, after)
+    return _apply_if_changed(state, after)
 
 
 def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.datetime) -> FunctionState:
     """Return the state whose Route does not name a failed revision.
 
-    If that is the stable revision, the newest one gets all traffic, and there is nothing to roll back to.
-    `public.url` closes a public address until that revision has passed its probe.
+    If that is the stable revision, the newest one gets all traffic, and there is nothing to roll back to. A
+    public address stays closed until that revision has passed its probe.
     """
     deployment, rollout, failed = state.deployment, state.rollout, blocked.failed_revision
     assert deployment is not None
-    previous = tuple(replace(one, revision="") if one.revision == failed else one for one in state.previous)
+    previous = tuple(
+        replace(earlier, revision="") if earlier.revision == failed else earlier for earlier in state.previous
+    )
     if rollout is None:
         return replace(state, previous=previous)
-    # A canary that has its share and waits for a person is not promoted without them.
+    # A canary that has its share and waits for manual promotion is not promoted automatically.
     awaits_promotion = (
         rollout.step_at and not rollout.policy.pause_seconds and blocked.percent == rollout.percent
     )
@@ -373,7 +384,7 @@ def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.da
     )
 
 
-def _applied(before: FunctionState, after: FunctionState) -> Decision:
+def _apply_if_changed(before: FunctionState, after: FunctionState) -> Decision:
     """Return the decision to apply what an observation has changed."""
     return Decision(after, (ApplyStack(message=_progress_message(before, after)),) if after != before else ())
 
@@ -382,16 +393,18 @@ def promote(transition: Transition) -> Decision:
     """Give the newest deployment the share of traffic that the event requests."""
     event, state = transition.event(FunctionPromote), transition.state
     if event.trial and state.deployment:
-        return _promote_tried(transition, event)
+        return _promote_candidate(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
-    if event.percent < WHOLE and (not state.rollout.stable_revision or _restricts_access(state)):
+    if event.percent < ALL_TRAFFIC and (not state.rollout.stable_revision or _restricts_access(state)):
         return replies.nothing_to_promote(state, event.meta)
-    after = replace(_share(state, state.rollout, event.percent, transition.now), desired_at=transition.time)
+    after = replace(
+        _set_traffic_percent(state, state.rollout, event.percent, transition.now), desired_at=transition.time
+    )
     return transition.commit(after, replies.promoted(after, event.percent))
 
 
-def wants_a_look(state: FunctionState) -> bool:
+def needs_observation(state: FunctionState) -> bool:
     """Whether the status of the newest deployment has to be read from Knative."""
     return state.deployment is not None and (state.rollout is not None or not state.deployment.revision)
 
@@ -403,20 +416,21 @@ def _stable(state: FunctionState) -> tuple[int, str]:
     return (state.deployment.number, state.deployment.revision) if state.deployment else (0, "")
 
 
-def _joined(
-    state: FunctionState, rollout: Rollout, seen: RolloutObserved, now: datetime.datetime
+def _observe_stable_restart(
+    state: FunctionState, rollout: Rollout, observation: RolloutObserved, now: datetime.datetime
 ) -> FunctionState:
-    """Return the state after a status of the revision that has to start before the newest one."""
-    if not seen.ready:
-        return replace(state, rollout=replace(rollout, failure=failure_of(rollout, seen, now)))
-    named = [
-        replace(one, revision=seen.revision) if one.number == seen.number else one for one in state.previous
+    """Return the state after an observation of the stable revision, which must start first."""
+    if not observation.ready:
+        return replace(state, rollout=replace(rollout, failure=rollback_reason(rollout, observation, now)))
+    updated = [
+        replace(earlier, revision=observation.revision) if earlier.number == observation.number else earlier
+        for earlier in state.previous
     ]
-    beside = replace(rollout, stable_revision=seen.revision, began_at=now, failure="")
-    return replace(state, previous=tuple(named), rollout=beside)
+    resumed = replace(rollout, stable_revision=observation.revision, began_at=now, failure="")
+    return replace(state, previous=tuple(updated), rollout=resumed)
 
 
-def _advanced(
+def _advance(
     state: FunctionState, rollout: Rollout, ready: bool, at: datetime.datetime, now: datetime.datetime
 ) -> FunctionState:
     """Return the state after a status that was read at `at`."""
@@ -425,32 +439,42 @@ def _advanced(
     assert state.deployment is not None
     if rollout.percent == 0 and (rollout.steps or state.deployment.configuration.public):
         # The rollout is complete only when Knative has moved the traffic as well.
-        released = replace(rollout, percent=(*rollout.steps, WHOLE)[0], steps=rollout.steps[1:])
+        released = replace(rollout, percent=(*rollout.steps, ALL_TRAFFIC)[0], steps=rollout.steps[1:])
         return replace(state, rollout=replace(released, began_at=now, failure=""))
-    if rollout.percent < WHOLE and _restricts_access(state):  # begun by an earlier release
-        return replace(state, rollout=replace(rollout, percent=WHOLE, steps=(), step_at=None, began_at=now))
+    if rollout.percent < ALL_TRAFFIC and _restricts_access(state):  # started by an earlier release
+        return replace(
+            state, rollout=replace(rollout, percent=ALL_TRAFFIC, steps=(), step_at=None, began_at=now)
+        )
     if rollout.step_at is None:
-        begun = replace(rollout, step_at=now, failure="")
-        whole = rollout.percent in (0, WHOLE)
-        return _share(state, begun, WHOLE, now) if whole else replace(state, rollout=begun)
+        started = replace(rollout, step_at=now, failure="")
+        gets_all_traffic = rollout.percent in (0, ALL_TRAFFIC)
+        return (
+            _set_traffic_percent(state, started, ALL_TRAFFIC, now)
+            if gets_all_traffic
+            else replace(state, rollout=started)
+        )
     if rollout.has_arrived:
         until = watched_until(rollout)
         return replace(state, rollout=None) if until is None or at >= until else state
     pause = rollout.policy.pause_seconds
     if not pause or at - rollout.step_at < datetime.timedelta(seconds=pause):
         return replace(state, rollout=rollout)
-    return _share(state, rollout, (*rollout.steps, WHOLE)[0], now)
+    return _set_traffic_percent(state, rollout, (*rollout.steps, ALL_TRAFFIC)[0], now)
 
 
-def _share(state: FunctionState, rollout: Rollout, percent: int, now: datetime.datetime) -> FunctionState:
+def _set_traffic_percent(
+    state: FunctionState, rollout: Rollout, percent: int, now: datetime.datetime
+) -> FunctionState:
     """Return the state with this share for the newest deployment; 100 % completes the rollout."""
     ready = rollout.step_at is not None
     if not ready and rollout.percent == 0 and state.deployment and state.deployment.configuration.public:
         # It gets the share once it is ready, see `_may_get_public_traffic`.
-        shares = (percent, *(step for step in rollout.steps if step > percent)) if percent < WHOLE else ()
+        shares = (
+            (percent, *(step for step in rollout.steps if step > percent)) if percent < ALL_TRAFFIC else ()
+        )
         return replace(state, rollout=replace(rollout, steps=shares))
-    if percent == WHOLE and ready:
-        arrived = replace(rollout, percent=WHOLE, steps=(), step_at=now)
+    if percent == ALL_TRAFFIC and ready:
+        arrived = replace(rollout, percent=ALL_TRAFFIC, steps=(), step_at=now)
         watched = state.deployment is not None and not state.deployment.restored and watched_until(arrived)
         return replace(state, rollout=arrived if watched else None)
     steps = tuple(step for step in rollout.steps if step > percent)
@@ -459,22 +483,27 @@ def _share(state: FunctionState, rollout: Rollout, percent: int, now: datetime.d
     )
 
 
-def _given_up(
-    transition: Transition, state: FunctionState, rollout: Rollout, reason: str, seen: RolloutObserved
+def _roll_back(
+    transition: Transition, state: FunctionState, rollout: Rollout, reason: str, observation: RolloutObserved
 ) -> FunctionState:
     """Return the state in which the stable deployment runs again.
 
-    Without one, or if it would help nobody, the reason and the revision that has the traffic are recorded.
+    If there is none, or a rollback would not help, only the reason and the revision that has the traffic are
+    recorded.
     """
     deployment = state.deployment
     assert deployment is not None
-    target = next((one for one in state.previous if rollout.stable and one.number == rollout.stable), None)
+    target = next(
+        (earlier for earlier in state.previous if rollout.stable and earlier.number == rollout.stable), None
+    )
     # A restored deployment that fails has no better one before it: another rollback would never end.
-    again = deployment.restored and target and state.original(deployment) == state.original(target)
-    if target is None or again or seen.cut_off:
-        stable = rollout.stable_revision or seen.revision
+    is_repeated_rollback = (
+        deployment.restored and target and state.original_number(deployment) == state.original_number(target)
+    )
+    if target is None or is_repeated_rollback or observation.cut_off:
+        stable = rollout.stable_revision or observation.revision
         return replace(state, rollout=replace(rollout, failure=reason, stable_revision=stable))
-    restored = replace(target, restored=state.original(target), reason="")
+    restored = replace(target, restored=state.original_number(target), reason="")
     # The rollout did not complete: the stable revision keeps the traffic until the restored one is ready.
     unfinished: Rollout | None = replace(rollout, step_at=None)
     # An automatic rollback never widens access. Authentication that was never in effect is not kept:
@@ -487,11 +516,11 @@ def _given_up(
             unfinished = None  # the stable revision must not get traffic again
     building = state.build is not None and state.build.is_live
     failed = replace(
-        state if building else specified(state, restored),
+        state if building else with_configuration_of(state, restored),
         deployment=replace(deployment, failure=reason),
         rollout=unfinished,
     )
-    return deployed(transition, failed, restored, restoring=True)
+    return start_rollout(transition, failed, restored, restoring=True)
 
 
 def _progress_message(before: FunctionState, after: FunctionState) -> str:
@@ -500,7 +529,7 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
     assert old is not None
     assert new is not None
     if new.number != old.number:
-        failed = after.given_up.failure if after.given_up else ""
+        failed = after.aborted_deployment.failure if after.aborted_deployment else ""
         return (
             f"revision {old.number} was aborted; rolled back to revision {new.restored} as revision "
             f"{new.number}: {failed}"
@@ -516,22 +545,25 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
     return f"revision {new.number} is ready and receives {after.rollout.percent}% of traffic"
 
 
-# Which deployments are tried on past calls before they get traffic; `automation/trial_watcher.py` does that.
+# Decides which deployments need a replay test before they get traffic. `automation/replay_test_watcher.py`
+# runs the tests.
 
 
-def _trial(
+def _required_replay_test(
     transition: Transition, state: FunctionState, candidate: Deployment, canary: tuple[int, ...]
 ) -> Trial | None:
-    """Return the trial that a deployment has to pass; None if nobody wants one, or nothing could differ."""
+    """Return the replay test that a deployment must pass, or None if none is requested or useful."""
     request, running = transition.request, state.serving
     event = request.event
     is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
-    is_asked = state.tries_build if is_built else isinstance(event, FunctionDeploy) and event.tries
+    is_asked = (
+        state.build_needs_replay_test if is_built else isinstance(event, FunctionDeploy) and event.tries
+    )
     if request.passes_trial or not (is_asked or request.differing_calls is not None):
         return None
     if running is None or not may_differ(running, candidate):
         return None
-    why = why_untried(state.function, running, candidate)
+    reason = replay_test_unsupported_reason(state.function, running, candidate)
     return Trial(
         id=naming.digest(str(state.function), event.meta.source, event.meta.id),
         candidate=replace(candidate, cause=transition.cause),
@@ -542,48 +574,51 @@ def _trial(
         differing_calls=request.differing_calls,
         canary=canary,
         author=author_of(state, request),
-        verdict=Verdict(unjudged=why) if why else None,
+        verdict=Verdict(unjudged=reason) if reason else None,
     )
 
 
 def may_differ(running: Deployment, candidate: Deployment) -> bool:
-    """Whether a deployment may answer otherwise in a trial: scale and Secrets make no difference there."""
-    one, other = ((each.image, each.handler, each.configuration.env) for each in (running, candidate))
-    return one != other
+    """Whether a deployment may respond differently in a replay test. Scale and Secrets do not count."""
+    before, after = (
+        (deployment.image, deployment.handler, deployment.configuration.env)
+        for deployment in (running, candidate)
+    )
+    return before != after
 
 
-def why_tests_end(before: FunctionState, after: FunctionState, environment: Keeping) -> str:
-    """Return why replay tests can judge a function before a change and not after it; else nothing.
+def replay_test_loss_reason(before: FunctionState, after: FunctionState, environment: Keeping) -> str:
+    """Return why a change makes replay tests impossible for a function, or an empty string.
 
-    `environment` is what the environment records of all functions' invocations.
+    `environment` is the environment's invocation history settings.
     """
     old, new = before.deployment, after.deployment
     if old is None or new is None or before.serving is None:
         return ""
-    kept_before, kept_after = (
-        (one.configuration.calls or Keeping()).within(environment) for one in (old, new)
+    history_before, history_after = (
+        (deployment.configuration.calls or Keeping()).within(environment) for deployment in (old, new)
     )
-    if kept_before.off or why_untried(before.function, old, before.serving):
+    if history_before.off or replay_test_unsupported_reason(before.function, old, before.serving):
         return ""
-    if kept_after.off:
+    if history_after.off:
         return "its invocation history is deleted"
-    if not set(kept_after.mask) <= set(kept_before.mask):
+    if not set(history_after.mask) <= set(history_before.mask):
         return "a new mask deletes the data in its invocation history"
-    if kept_before.requests and not kept_after.requests:
+    if history_before.requests and not history_after.requests:
         return "its outgoing requests are no longer recorded"
-    return why_untried(before.function, new)
+    return replay_test_unsupported_reason(before.function, new)
 
 
-def why_untried(function: FunctionId, *deployments: Deployment) -> str:
-    """Return why no calls of such functions are tried; empty: they are."""
-    for one in deployments:
-        if one.configuration.durable:
+def replay_test_unsupported_reason(function: FunctionId, *deployments: Deployment) -> str:
+    """Return why replay tests do not support these deployments, or an empty string."""
+    for deployment in deployments:
+        if deployment.configuration.durable:
             return (
                 "replay tests do not support durable functions; use `kn-lambda runs check "
                 f"{function}` to replay their runs"
             )
-        if one.configuration.http or one.handler.startswith(WEB):
+        if deployment.configuration.http or deployment.handler.startswith(WEB):
             return "replay tests do not support web functions"
-        if one.handler == DOCKERFILE.manifest:
+        if deployment.handler == DOCKERFILE.manifest:
             return "replay tests do not support custom servers"
     return ""

@@ -1,8 +1,9 @@
-"""A function's settings in layers: what function.yaml says, and what flags have set over it.
+"""A function's settings in two layers: function.yaml, and the flags that override it.
 
-What leaves function.yaml leaves the function, and what a flag has set stays until it is unset. So a
-function's state has the names of the settings that its last function.yaml made. `kn-lambda deploy` sends both
-layers apart; events without them set what they say, as ever.
+A setting that is removed from function.yaml is removed from the function. A setting from a flag stays until
+it is unset. A function's state therefore records the names of the settings from its last function.yaml.
+`kn-lambda deploy` sends the two layers separately. Events without layers set only the fields that they
+contain.
 """
 
 from collections.abc import Mapping
@@ -10,10 +11,10 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.events.configuration import (
+    EMPTY_CONFIGURATION,
+    ENV_PREFIX,
     HANDLER_EVENT,
-    NEW,
-    PLAIN,
-    VARIABLE,
+    NEW_FUNCTION_CONFIGURATION,
     Configuration,
     Layers,
 )
@@ -22,10 +23,10 @@ from automation.events.model import FunctionDeploy, FunctionEvent
 from automation.functions.state import FunctionState
 
 FILE: Final = "function.yaml"
-"""Comes before the names of its settings, so that an empty list means that none was deployed yet."""
+"""The first item of `from_file`, so that an empty list means that no file was deployed yet."""
 HANDLER: Final = "handler"
 JOBS: Final = "jobs"
-_KEPT: Final = VARIABLE + HANDLER_EVENT
+_NEVER_REMOVED: Final = ENV_PREFIX + HANDLER_EVENT
 """The function's code relies on it."""
 _PATHS: Final[Mapping[str, str]] = {
     "min_scale": "scaling.minReplicas",
@@ -49,97 +50,106 @@ _FLAGS: Final[Mapping[str, str]] = {
 
 
 @dataclass(frozen=True)
-class Applied:
-    """A function's settings after an event, and what people should know of them."""
+class LayeredSettings:
+    """A function's settings after an event, with notes for the user."""
 
     configuration: Configuration
     from_file: tuple[str, ...]
     """As in FunctionState."""
     gone: frozenset[str]
-    """Names of the settings that the function has no more."""
+    """Names of the settings that were removed."""
     notes: tuple[str, ...]
 
 
-def applied(state: FunctionState, before: Configuration, layers: Layers) -> Applied:
+def apply_layers(state: FunctionState, before: Configuration, layers: Layers) -> LayeredSettings:
     """Return the settings that a function has once function.yaml and flags are applied to them."""
-    present, flags = _names(before, state), layers.by_flags
-    owned = frozenset(state.from_file) & present
-    if layers.in_file is None:  # nobody has looked at function.yaml
-        configuration = before.having(PLAIN, layers.unset).having(layers.flags, flags)
-        kept = tuple(name for name in state.from_file if name not in flags | layers.unset)
-        return Applied(configuration, kept, layers.unset, ())
-    by_hand = present - owned if state.from_file else frozenset[str]()
-    held = frozenset(
+    current, flags = _setting_names(before, state), layers.by_flags
+    owned = frozenset(state.from_file) & current
+    if layers.in_file is None:  # function.yaml was not read
+        configuration = before.with_settings_from(EMPTY_CONFIGURATION, layers.unset).with_settings_from(
+            layers.flags, flags
+        )
+        still_from_file = tuple(name for name in state.from_file if name not in flags | layers.unset)
+        return LayeredSettings(configuration, still_from_file, layers.unset, ())
+    set_by_flags = current - owned if state.from_file else frozenset[str]()
+    overridden = frozenset(
         name
-        for name in (layers.in_file & by_hand) - flags - layers.unset
+        for name in (layers.in_file & set_by_flags) - flags - layers.unset
         if _value(before, name) != _value(layers.file, name)
     )
-    gone = (owned - layers.in_file - flags - {_KEPT}) | (layers.unset - layers.in_file)
-    configuration = before.having(PLAIN, gone).having(layers.file, layers.in_file - held)
-    # Before the first function.yaml nobody recorded who had set what: the next one decides, after a warning.
+    removed = (owned - layers.in_file - flags - {_NEVER_REMOVED}) | (layers.unset - layers.in_file)
+    configuration = before.with_settings_from(EMPTY_CONFIGURATION, removed).with_settings_from(
+        layers.file, layers.in_file - overridden
+    )
+    # Before the first function.yaml, the source of settings was not recorded. Warn now, and let the next
+    # deployment decide.
     is_first = bool(layers.in_file) and not state.from_file
-    strays = present - layers.in_file - flags - layers.unset - {_KEPT} if is_first else frozenset[str]()
+    unowned = (
+        current - layers.in_file - flags - layers.unset - {_NEVER_REMOVED} if is_first else frozenset[str]()
+    )
     notes = [
         *(
             f"{_path(name)} is removed because it is no longer in {FILE}"
-            for name in sorted(gone - layers.unset)
+            for name in sorted(removed - layers.unset)
         ),
-        *(_held(name) for name in sorted(held)),
+        *(_override_note(name) for name in sorted(overridden)),
         *(
             f"{_path(name)} is set but is not in {FILE}: the next deployment will remove it unless the "
             "file or a flag sets it"
-            for name in sorted(strays)
+            for name in sorted(unowned)
         ),
     ]
-    from_file = (FILE, *sorted((layers.in_file - held - flags) | strays))
-    return Applied(configuration.having(layers.flags, flags), from_file, gone, tuple(notes))
+    from_file = (FILE, *sorted((layers.in_file - overridden - flags) | unowned))
+    return LayeredSettings(
+        configuration.with_settings_from(layers.flags, flags), from_file, removed, tuple(notes)
+    )
 
 
-def keeping_ownership(state: FunctionState, found: Applied, layers: Layers) -> Applied:
-    """Return the settings with function.yaml still recorded as the source of those that it has dropped.
+def keeping_ownership(state: FunctionState, settings: LayeredSettings, layers: Layers) -> LayeredSettings:
+    """Return the settings with function.yaml still recorded as the source of those it has dropped.
 
-    If a replay test holds the change, the function keeps these settings. They would otherwise count as set
-    by hand, and the next deployment of the same file would not remove them.
+    If a replay test blocks the change, the function keeps these settings. They would otherwise count as set
+    by a flag, and the next deployment of the same file would not remove them.
     """
-    dropped = (found.gone & frozenset(state.from_file)) - layers.unset
-    return replace(found, from_file=(*found.from_file, *sorted(dropped)))
+    dropped = (settings.gone & frozenset(state.from_file)) - layers.unset
+    return replace(settings, from_file=(*settings.from_file, *sorted(dropped)))
 
 
-def without(state: FunctionState, found: Applied) -> FunctionState:
-    """Return the state with where its settings come from, and without a handler or Jobs that are gone."""
+def apply_to_state(state: FunctionState, settings: LayeredSettings) -> FunctionState:
+    """Return the state with the settings' sources recorded, and without a removed handler or Jobs."""
     return replace(
         state,
-        from_file=found.from_file,
-        handler="" if HANDLER in found.gone else state.handler,
-        jobs=None if JOBS in found.gone else state.jobs,
+        from_file=settings.from_file,
+        handler="" if HANDLER in settings.gone else state.handler,
+        jobs=None if JOBS in settings.gone else state.jobs,
     )
 
 
 def notes(state: FunctionState, event: FunctionEvent) -> tuple[str, ...]:
     """Return what an event's sender should know of the settings that it leads to."""
     layers = event.layers if isinstance(event, FunctionDeploy) else None
-    before = NEW if state.is_gone else state.configuration
-    return applied(state, before, layers).notes if layers else ()
+    before = NEW_FUNCTION_CONFIGURATION if state.is_gone else state.configuration
+    return apply_layers(state, before, layers).notes if layers else ()
 
 
-def _names(configuration: Configuration, state: FunctionState) -> frozenset[str]:
+def _setting_names(configuration: Configuration, state: FunctionState) -> frozenset[str]:
     """Return the names of all that a function sets itself."""
-    more = {HANDLER} if state.handler else set[str]()
-    return configuration.settings | more | ({JOBS} if state.jobs else set())
+    handler = {HANDLER} if state.handler else set[str]()
+    return configuration.settings | handler | ({JOBS} if state.jobs else set())
 
 
 def _value(configuration: Configuration, name: str) -> object:
-    if name.startswith(VARIABLE):
-        return configuration.by_name.get(name.removeprefix(VARIABLE))
+    if name.startswith(ENV_PREFIX):
+        return configuration.by_name.get(name.removeprefix(ENV_PREFIX))
     return getattr(configuration, name, None)
 
 
 def _path(name: str) -> str:
     """Return where function.yaml has a setting, below `spec`."""
-    return name if name.startswith(VARIABLE) else _PATHS.get(name) or spellings(name)[-1]
+    return name if name.startswith(ENV_PREFIX) else _PATHS.get(name) or spellings(name)[-1]
 
 
-def _held(name: str) -> str:
-    flag = f"--unset {name.removeprefix(VARIABLE)}" if name.startswith(VARIABLE) else _FLAGS.get(name)
+def _override_note(name: str) -> str:
+    flag = f"--unset {name.removeprefix(ENV_PREFIX)}" if name.startswith(ENV_PREFIX) else _FLAGS.get(name)
     remedy = f"; use {flag} to apply the value in the file" if flag else ""
     return f"{_path(name)} was set outside {FILE} and overrides the value in the file{remedy}"

@@ -1,4 +1,4 @@
-"""A function's state, the stimuli that change it, and the commands that a decision returns. Pure.
+"""A function's state, the inputs that change it, and the commands that a decision returns. Pure.
 
 The function's stack stores the state. It holds no secrets, only the data that decisions need: deployments,
 the latest build, the time of the last event that changed the function, and recently handled events.
@@ -13,7 +13,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from automation.events.configuration import AT_ONCE, PLAIN, Configuration, JobLimits, RolloutPolicy
+from automation.events.configuration import (
+    AT_ONCE,
+    EMPTY_CONFIGURATION,
+    Configuration,
+    JobLimits,
+    RolloutPolicy,
+)
 from automation.events.model import (
     BuildRequest,
     Commit,
@@ -24,9 +30,9 @@ from automation.events.model import (
     Priority,
     Reply,
 )
-from automation.events.scan_policy import OPEN, Exposure, Finding, Scan
+from automation.events.scan_policy import ALLOW_ALL, Exposure, Finding, Scan
 from automation.functions.build_queue import BuildQueue
-from automation.functions.drift import Drift, Drifted
+from automation.functions.drift import Drift, DriftedResource
 from automation.functions.plans import PendingApproval
 from automation.functions.verdicts import Verdict
 from components.settings.scan import ScanSettings
@@ -46,7 +52,7 @@ class BuildStatus(enum.StrEnum):
     """Cancelled by an event; its Job is deleted."""
 
 
-GIVEN_UP: Final = frozenset({BuildStatus.SUPERSEDED, BuildStatus.CANCELLED})
+ABORTED_STATUSES: Final = frozenset({BuildStatus.SUPERSEDED, BuildStatus.CANCELLED})
 """Statuses of builds whose results are ignored."""
 
 
@@ -150,26 +156,26 @@ class Build:
 
 @dataclass(frozen=True, kw_only=True)
 class BuiltImage:
-    """Image of the last full build, which images of other code can be made of."""
+    """The image of the last full build, which later builds can reuse with new code."""
 
     below_code: str
-    """Hash of all that it has but its last layer, the code; see `image_layers.below_code`."""
+    """Hash of everything in it except the last layer, which is the code."""
     began_at: datetime.datetime
-    """Time when its build began, and looked for the newest base image."""
+    """When its build started and pulled the newest base image."""
     image: str = ""
     """Its name by digest; empty: its build has not succeeded."""
     unfit: bool = False
-    """Whether its last layer was found to be another than the code."""
+    """Whether its last layer turned out not to be the code."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Reuse:
-    """How the latest build's image is made without a build: of an earlier one, with other code."""
+class ImageReuse:
+    """How the latest build's image is created from an earlier one, without a full build."""
 
     image: str
     """The earlier image, by digest."""
     by_service: bool = False
-    """Whether the service makes it, so that there is no Job."""
+    """Whether the control plane creates it in process, so that there is no Job."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -180,7 +186,7 @@ class Origin:
     """Id of the event that requested the build, or named an image that was built elsewhere."""
     event_source: str
     job_name: str = ""
-    """Name of the Job that made the image; empty: the service, or somebody elsewhere."""
+    """Name of the Job that built the image. Empty if the control plane or an external system did."""
     location: str = ""
     """Location of the image's code, `s3://bucket/key`; empty: in the event."""
 
@@ -222,7 +228,7 @@ class Deployment:
     """Number of the deployment that a rollback restored; 0: not a rollback."""
     reason: str = ""
     """Reason that the sender gave; empty: none."""
-    configuration: Configuration = PLAIN
+    configuration: Configuration = EMPTY_CONFIGURATION
     revision: str = ""
     """Name of the Knative revision; empty: not ready yet, or Knative reports it as failed."""
     ready_at: datetime.datetime | None = None
@@ -244,14 +250,14 @@ class Deployment:
         return bool(self.configuration.durable and self.revision and is_running)
 
     def runs_as(self, other: "Deployment") -> bool:
-        """Whether both run the same: image, handler and configuration.
+        """Whether both have the same image, handler and configuration.
 
-        Schedules, events and rollout options do not count: they apply without a new revision.
+        Schedules, subscriptions and rollout options are ignored, because they apply without a new revision.
         """
         names = ("rollout", "failures", "schedules", "on", "answers")
-        beside = {name: getattr(other.configuration, name) for name in names}
-        same = replace(self.configuration, **beside) == other.configuration
-        return same and (self.image, self.handler) == (other.image, other.handler)
+        ignored = {name: getattr(other.configuration, name) for name in names}
+        is_same_configuration = replace(self.configuration, **ignored) == other.configuration
+        return is_same_configuration and (self.image, self.handler) == (other.image, other.handler)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -280,7 +286,7 @@ class Rollout:
 
     @property
     def has_arrived(self) -> bool:
-        """Whether the deployment is ready and has all of the traffic; its calls may still be watched."""
+        """Whether the deployment is ready and has all traffic. Its failure rate may still be watched."""
         return self.percent == 100 and self.step_at is not None
 
     @property
@@ -296,7 +302,7 @@ class Rollout:
 
 @dataclass(frozen=True, kw_only=True)
 class Trial:
-    """A deployment that is tried on past calls before it gets traffic, and what came of that."""
+    """A replay test, which tests a deployment on recorded invocations before it gets traffic."""
 
     id: str
     candidate: Deployment
@@ -304,19 +310,19 @@ class Trial:
     """Number of the deployment that it is compared with."""
     began_at: datetime.datetime
     is_asked: bool = False
-    """Whether its sender wanted the trial, and not only a gate."""
+    """Whether the sender requested the test, as opposed to only an approval gate."""
     is_built: bool = False
-    """Whether the end of a build has begun it."""
+    """Whether the end of a build started it."""
     differing_calls: int | None = None
-    """Number of calls that gates let differ or fail; None: no gate looks at that."""
+    """Number of invocations that approval gates allow to differ or fail. None if no gate checks that."""
     canary: tuple[int, ...] = ()
     author: Author | None = None
     verdict: Verdict | None = None
-    """None: the calls are still being made."""
+    """None while the test is running."""
     revision: int = 0
     """Number under which it was rolled out; 0: it was not."""
     is_dropped: bool = False
-    """Whether another change has taken its place."""
+    """Whether another change has superseded it."""
 
     @property
     def is_open(self) -> bool:
@@ -330,16 +336,16 @@ class Trial:
 
     @property
     def passes(self) -> bool:
-        """Whether it is rolled out without anybody's word. Gates let pass what cannot be judged."""
-        verdict, most = self.verdict, self.differing_calls
+        """Whether it is rolled out without approval. Gates let an inconclusive test pass."""
+        verdict, limit = self.verdict, self.differing_calls
         if verdict is None or (self.is_asked and not verdict.is_clean):
             return False
-        return most is None or verdict.harmed <= most
+        return limit is None or verdict.regressions <= limit
 
 
 @dataclass(frozen=True, kw_only=True)
-class Handled:
-    """A handled event, kept to recognise repetitions."""
+class HandledEvent:
+    """A handled event, retained to detect duplicates."""
 
     source: str
     id: str
@@ -347,14 +353,14 @@ class Handled:
     at: datetime.datetime
     status: str
     fields: Mapping[str, object] = field(default_factory=dict)
-    """Fields of the first reply, returned to repetitions."""
+    """Fields of the first reply, which duplicates also get."""
     reason: str = ""
     """Reason that the sender gave, or the class of a failure; empty: none."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Known:
-    """Handled events of one hour whose replies are no longer kept."""
+class EventDigests:
+    """Digests of one hour's handled events whose replies are no longer stored."""
 
     hour: datetime.datetime
     digests: str
@@ -363,8 +369,8 @@ class Known:
     @staticmethod
     def digest(source: str, id: str) -> str:
         """Return a 72-bit digest of an event; a collision, about one in 10^18, would lose an event."""
-        found = hashlib.sha256(json.dumps([source, id]).encode()).digest()
-        return base64.urlsafe_b64encode(found[:9]).decode()
+        sha256 = hashlib.sha256(json.dumps([source, id]).encode()).digest()
+        return base64.urlsafe_b64encode(sha256[:9]).decode()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -383,16 +389,16 @@ class Phase(enum.StrEnum):
     BUILDING = "building"
     READY = "ready"
     UPDATING = "updating"
-    """A revision runs while newer content is built. In `standing` also: the newest one is not ready yet."""
+    """A revision runs while newer content is built. For users, also: the newest one is not ready yet."""
     FAILED = "failed"
-    """The only build failed or was cancelled. In `standing` also: the deployment does not work."""
+    """The only build failed or was cancelled. For users, also: the deployment does not work."""
     DELETED = "deleted"
     """Deleted; the record stays until TombstoneExpired, so that late events do not restore the function."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Removed:
-    """What a function was when it was deleted: with it a rollback brings the function back."""
+class DeletedFunction:
+    """A function as it was when it was deleted, from which a rollback can restore it."""
 
     deployment: Deployment
     """The one that had the traffic."""
@@ -414,7 +420,7 @@ class FunctionState:
     """Newest deployment."""
     previous: tuple[Deployment, ...] = ()
     """Last few earlier deployments, oldest first."""
-    configuration: Configuration = PLAIN
+    configuration: Configuration = EMPTY_CONFIGURATION
     """Configuration of the newest deployment, or of the one that is being built."""
     handler: str | None = None
     """Handler as an event named it; empty: detected in the code; None: not recorded."""
@@ -423,17 +429,17 @@ class FunctionState:
     canary: tuple[int, ...] = ()
     """Shares of the traffic for the deployment of the latest build alone; empty: as configured."""
     tried_build: str = ""
-    """Name of the Job of a build whose sender wants a trial; empty: none does."""
+    """Name of the Job of a build whose sender requested a replay test, or empty."""
     trial: Trial | None = None
-    """The latest trial; None: there was none."""
+    """The latest replay test, if any."""
     approved: str = ""
-    """What was approved of the latest build's end, see `approvals.end_digest`; empty: nothing."""
+    """The digest of the latest build's approved outcome, or empty. See `build_outcome_digest`."""
     deleted_at: datetime.datetime | None = None
-    removed: Removed | None = None
+    removed: DeletedFunction | None = None
     """What a deleted function was; None: nothing of it ran, or it is not deleted."""
-    handled: tuple[Handled, ...] = ()
+    handled: tuple[HandledEvent, ...] = ()
     """Last handled events, oldest first."""
-    known: tuple[Known, ...] = ()
+    known: tuple[EventDigests, ...] = ()
     """Events handled before those, oldest first."""
     cancelled: tuple[Cancellation, ...] = ()
     """Last few early cancellations, oldest first."""
@@ -448,19 +454,19 @@ class FunctionState:
     jobs: JobLimits | None = None
     """Limits of runs as Jobs; None: none are allowed."""
     from_file: tuple[str, ...] = ()
-    """Names of the settings that its last function.yaml made, see `layers`; empty: none was deployed."""
+    """Names of the settings from its last function.yaml. Empty if none was deployed."""
     authors: tuple[Author, ...] = ()
     """Authors of the deployments, and of the one that is being built; those without a name are left out."""
     exposure: Exposure | None = None
-    """What the last scan of an image that ran has found; None: nothing. See `exposed`."""
+    """The findings of the last scan of a deployed image, if any."""
     built: BuiltImage | None = None
     """Image that the next build may reuse; None: there is none."""
-    reuse: Reuse | None = None
+    reuse: ImageReuse | None = None
     """How the latest build reuses an image; None: it is a full build."""
     wary: tuple[str, ...] = ()
-    """Content hashes of images whose wrapper knows the platform's calls by their token.
+    """Content hashes of images whose wrapper authenticates the platform's invocations by their token.
 
-    Those that were built before version 0.2.0 take a call's data at its word.
+    Images built before version 0.2.0 trust an invocation's data.
     """
     strict_wrappers: tuple[str, ...] = ()
     """Content hashes of images whose wrapper requires evidence that a request is internal.
@@ -490,12 +496,12 @@ class FunctionState:
 
     @property
     def is_gone(self) -> bool:
-        """Whether there is no such function, or no more."""
+        """Whether the function does not exist or is deleted."""
         return self.phase in (Phase.ABSENT, Phase.DELETED)
 
     @property
-    def standing(self) -> Phase:
-        """Phase as users see it: by what the newest deployment does, too."""
+    def visible_phase(self) -> Phase:
+        """The phase that users see, which also reflects the newest deployment's health."""
         if self.phase is not Phase.READY or self.rollout is None:
             return self.phase
         if self.rollout.has_failed:
@@ -508,8 +514,8 @@ class FunctionState:
         return self.build is not None and self.build.has_job and not (self.reuse and self.reuse.by_service)
 
     @property
-    def tries_build(self) -> bool:
-        """Whether the sender of the latest build wants its image tried."""
+    def build_needs_replay_test(self) -> bool:
+        """Whether the sender of the latest build requested a replay test."""
         return self.build is not None and self.build.job_name == self.tried_build
 
     @property
@@ -518,7 +524,7 @@ class FunctionState:
         rollout = self.rollout
         if rollout is None or rollout.has_arrived or not rollout.stable:
             return self.deployment
-        return self.numbered(rollout.stable) or self.deployment
+        return self.find_deployment(rollout.stable) or self.deployment
 
     @property
     def applied(self) -> Deployment | None:
@@ -527,16 +533,18 @@ class FunctionState:
 
     @property
     def is_durable(self) -> bool:
-        """Whether calls begin runs that may wait for days."""
+        """Whether invocations start durable runs."""
         return self.serving is not None and self.serving.configuration.durable is not None
 
     @property
-    def is_deceivable(self) -> bool:
-        """Whether whoever calls a durable function directly can make up the history of a run."""
+    def has_forgeable_history(self) -> bool:
+        """Whether a direct caller of a durable function can forge a run's history."""
         return any(
-            one.configuration.durable and one.content_hash and one.content_hash not in self.wary
-            for one in (self.deployment, self.serving)
-            if one
+            deployment.configuration.durable
+            and deployment.content_hash
+            and deployment.content_hash not in self.wary
+            for deployment in (self.deployment, self.serving)
+            if deployment
         )
 
     @property
@@ -547,58 +555,63 @@ class FunctionState:
     @property
     def names_revisions(self) -> bool:
         """Whether it relies on revisions that Knative has made of the function's Service."""
-        names = [one.revision for one in self.deployments]
+        names = [deployment.revision for deployment in self.deployments]
         return self.deployment is not None and any([*names, self.rollout and self.rollout.stable_revision])
 
     @property
     def may_have_runs(self) -> bool:
         """Whether durable runs may not have ended: one of its revisions is durable."""
-        return any(one.configuration.durable for one in self.deployments)
+        return any(deployment.configuration.durable for deployment in self.deployments)
 
     @property
     def running_image(self) -> str:
         """Image of the deployment that has the traffic; empty: none was ever ready."""
         rollout = self.rollout
-        waits = rollout is not None and not rollout.has_arrived and not rollout.stable_revision
-        return self.serving.image if self.serving and not waits else ""
+        is_pending = rollout is not None and not rollout.has_arrived and not rollout.stable_revision
+        return self.serving.image if self.serving and not is_pending else ""
 
     @property
-    def exposed(self) -> Exposure | None:
+    def current_exposure(self) -> Exposure | None:
         """Findings of the image that runs."""
         return self.exposure if self.exposure and self.exposure.image == self.running_image else None
 
-    def numbered(self, number: int) -> Deployment | None:
+    def find_deployment(self, number: int) -> Deployment | None:
         """Return a deployment by its number; None if it is not known any more."""
-        return next((one for one in self.deployments if one.number == number), None)
+        return next((deployment for deployment in self.deployments if deployment.number == number), None)
 
     @property
     def content_hashes(self) -> frozenset[str]:
         """Hashes of the code of all revisions that can run again."""
-        return frozenset(one.content_hash for one in self.deployments if one.content_hash)
+        return frozenset(
+            deployment.content_hash for deployment in self.deployments if deployment.content_hash
+        )
 
     @property
-    def given_up(self) -> Deployment | None:
-        """The deployment that failed and was replaced by the one before; None: another one came since."""
+    def aborted_deployment(self) -> Deployment | None:
+        """The deployment that failed and was rolled back, or None if another one has followed."""
         last = self.previous[-1] if self.previous else None
         return last if last and last.failure else None
 
-    def original(self, deployment: Deployment) -> int:
+    def original_number(self, deployment: Deployment) -> int:
         """Return the number under which a restored deployment ran first; else its own number."""
-        restored = {one.number: one.restored for one in self.previous}
+        restored = {earlier.number: earlier.restored for earlier in self.previous}
         number = deployment.restored or deployment.number
         while restored.get(number):  # Older versions recorded the restored copy, not the original.
             number = restored[number]
         return number
 
-    def find(self, meta: EventMeta) -> Handled | None:
-        """Return the record of this event if it was handled before and its reply is kept."""
-        return next((seen for seen in self.handled if (seen.source, seen.id) == (meta.source, meta.id)), None)
+    def find_handled(self, meta: EventMeta) -> HandledEvent | None:
+        """Return the record of this event if it was handled and its reply is still stored."""
+        return next(
+            (handled for handled in self.handled if (handled.source, handled.id) == (meta.source, meta.id)),
+            None,
+        )
 
-    def knows(self, meta: EventMeta) -> bool:
-        """Return whether this event was handled before, even if its reply is no longer kept."""
-        if self.find(meta):
+    def has_handled(self, meta: EventMeta) -> bool:
+        """Return whether this event was handled, even if its reply is no longer stored."""
+        if self.find_handled(meta):
             return True
-        digest = Known.digest(meta.source, meta.id) if self.known else ""
+        digest = EventDigests.digest(meta.source, meta.id) if self.known else ""
         return any(digest in hour.digests for hour in self.known)
 
 
@@ -645,13 +658,13 @@ class PreparedBuild:
     unfit: bool = False
     """As in BuiltImage."""
     notes: tuple[str, ...] = ()
-    """What the answer says of the code."""
+    """Notes on the code, for the reply."""
     reads_envelope: bool = False
     """Whether the handler reads the event's attributes from its first argument."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Requested:
+class EventInput:
     """An event to decide on; `superseded` are the queued build.starts that it replaces."""
 
     event: FunctionEvent
@@ -661,23 +674,23 @@ class Requested:
     build_queue: BuildQueue | None = None
     """All builds of the environment, for a build request; None: running builds have no limit."""
     waits: bool = False
-    """Whether a new build has to wait for its turn."""
+    """Whether a new build has to wait in the queue."""
     policy: RolloutPolicy = AT_ONCE
     """Rollout policy of the environment, for functions without their own."""
-    scan_policy: ScanSettings = OPEN
+    scan_policy: ScanSettings = ALLOW_ALL
     """Policy that decides which images the environment rolls out."""
     architecture: str = ""
     """CPU architecture of the environment's nodes for functions; empty: any."""
     parked_by: str = ""
-    """Sender of the event if another one approves it by this; empty: it did not wait."""
+    """The original sender, if this event approves a pending plan. Otherwise empty."""
     awaited: frozenset[int] = frozenset()
     """Numbers of the revisions on which durable runs have not ended."""
     not_durable: str = ""
-    """Why the event can make no function durable; empty: it can."""
+    """Why the event cannot make a function durable, or empty."""
     differing_calls: int | None = None
     """As in Trial."""
     passes_trial: bool = False
-    """Whether it is decided as if its trial had gone well, as plans are."""
+    """Whether to decide as if the replay test had passed, as plans do."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -718,9 +731,9 @@ class RolloutObserved:
     failed_since: datetime.datetime | None = None
     """Time from which Knative has reported the revision as failed; None: it does not."""
     final: bool = False
-    """Whether it has failed in a way that no restart mends."""
+    """Whether it has failed in a way that a restart cannot fix."""
     cut_off: bool = False
-    """Whether it is not ready only because nothing reaches it, which no other revision mends."""
+    """Whether it is not ready only because it is unreachable, which another revision would not fix."""
     blocked: BlockedRoute | None = None
     unprotected: bool = False
     """Whether it has failed the probe of its public address."""
@@ -731,9 +744,9 @@ class RolloutObserved:
     spec_version: str = field(default="", compare=False)
     """The Service's uid and generation; empty: not known."""
     calls: int = 0
-    """Counted calls of the revision."""
+    """Counted invocations of the revision."""
     failed_calls: int = 0
-    """Failed calls among them."""
+    """Failed invocations among them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -747,10 +760,10 @@ class Reconcile:
 
 
 @dataclass(frozen=True, kw_only=True)
-class DriftSeen:
+class DriftObserved:
     """Result of a drift check of the function's objects."""
 
-    resources: tuple[Drifted, ...]
+    resources: tuple[DriftedResource, ...]
     """Objects that differ from their applied state; empty: none."""
 
 
@@ -758,15 +771,15 @@ class DriftSeen:
 class DriftHeal:
     """Restore the objects that have drifted."""
 
-    resources: tuple[Drifted, ...] = ()
+    resources: tuple[DriftedResource, ...] = ()
     """Objects that are gone, where their drift was not recorded before; empty: the recorded ones."""
     renew: bool = False
-    """Whether the environment's present settings are applied even if none has drifted."""
+    """Whether to apply the environment's current settings even if nothing has drifted."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ImageScanned:
-    """Result of a further scan of an image that runs."""
+    """The result of rescanning a deployed image."""
 
     image: str
     findings: tuple[Finding, ...]
@@ -775,28 +788,28 @@ class ImageScanned:
 
 @dataclass(frozen=True, kw_only=True)
 class TrialEnded:
-    """The verdict of a trial."""
+    """The verdict of a replay test."""
 
     id: str
     verdict: Verdict
     policy: RolloutPolicy = AT_ONCE
-    """As in Requested."""
+    """As in EventInput."""
 
 
-InternalStimulus = (
+Observation = (
     TrialEnded
     | BuildAdmitted
     | RolloutObserved
     | TombstoneExpired
     | ServiceLost
     | Reconcile
-    | DriftSeen
+    | DriftObserved
     | DriftHeal
     | ImageScanned
 )
-"""Stimuli that do not come from an event."""
+"""Inputs that do not come from an event."""
 
-Stimulus = Requested | InternalStimulus
+Input = EventInput | Observation
 
 
 @dataclass(frozen=True, kw_only=True)

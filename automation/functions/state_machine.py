@@ -1,29 +1,27 @@
-"""The decision core: `decide(state, stimulus, now) -> (state, commands)`. Pure, the clock is passed in.
+"""The decision core: `decide(state, input, now) -> (state, commands)`. Pure: the clock is passed in.
 
-Events may repeat, arrive in another order or get lost, so a decision depends on the recorded state. Three
-rules lead any order and any repetition to one result:
+Events may be duplicated, reordered or lost, so a decision depends on the recorded state. Three rules give the
+same result for any order and any duplicates:
+- An event that was already handled is recognized by (source, id) and gets the same reply, without effect.
+- The latest event by time wins. An earlier one that arrives later changes nothing.
+- A build's result counts only for the current build.
 
-- an event that was handled is recognised by (source, id) and answered again, without effect;
-- the latest event by time decides; an earlier one that arrives later changes nothing;
-- a build's result counts only for the current build.
-
-Commands are carried out in order. The first failure ends the list, and the old state stays recorded.
+Commands are executed in order. The first failure stops the list, and the old state stays recorded.
 `SendReply` comes last.
 
 In detail:
-
-- A repetition applies the recorded state once more, which finishes what a crash left undone. For a minute
-  further ones get the same answer at once, because senders repeat whole batches. Of two events with the same
-  time the later arrival counts.
-- The result of a build counts only for the current build: Job, build id and content hash have to fit, as far
-  as they are named. A success after a failure of the same build counts, a failure after its success does not.
-  The image rolled out is the one that the registry has under the build's tag, whatever the result says.
+- A duplicate applies the recorded state again, which finishes whatever a crash left undone. For a minute,
+  further duplicates get the same reply at once, because senders retry whole batches. Of two events with the
+  same time, the later arrival wins.
+- A build result must match the current build's Job, build ID and content hash, as far as it names them. A
+  success after a failure of the same build counts, but a failure after its success does not. The deployed
+  image is the one that the registry has under the build's tag, whatever the result says.
 - An image that names no build was built elsewhere. It is rolled out if it is in the platform's repository and
-  no build is under way.
-- Content that is being built or runs already is known by a hash over the paths and contents of its build
-  context.
-- A deleted function keeps its record for 24 hours, so that a late event does not bring it back. A rollback
-  that names its last revision does.
+  no build is in progress.
+- Content that is being built or is already deployed is recognized by a hash over the paths and contents of
+  its build context.
+- A deleted function keeps its record for 24 hours, so that a late event does not recreate it. A rollback that
+  names its last revision restores it.
 """
 
 import datetime
@@ -43,30 +41,30 @@ from automation.events.model import (
     FunctionRollback,
     ServiceDelete,
 )
-from automation.events.scan_policy import OPEN
+from automation.events.scan_policy import ALLOW_ALL
 from automation.functions import builds, deployments, held_settings, replies, rollouts, transition
 from automation.functions.replies import Decision
 from automation.functions.state import (
     BuildAdmitted,
     CodeRequest,
     DriftHeal,
-    DriftSeen,
+    DriftObserved,
+    EventInput,
     FunctionState,
     ImageScanned,
+    Input,
     Phase,
     Reconcile,
-    Requested,
     RolloutObserved,
     ServiceLost,
-    Stimulus,
     TombstoneExpired,
     TrialEnded,
 )
-from automation.functions.transition import InvalidTransition, Transition, kind
-from automation.source.image_layers import Pushed
+from automation.functions.transition import InvalidTransition, Transition, input_type
+from automation.source.image_layers import PushedImage
 
 
-def code_request(state: FunctionState, request: Requested, now: datetime.datetime) -> CodeRequest | None:
+def code_request(state: FunctionState, request: EventInput, now: datetime.datetime) -> CodeRequest | None:
     """Return the code to read before `decide`; None if the event needs none.
 
     Raises Saturated if the build queue is full, InvalidEvent for a retry without an earlier build.
@@ -75,23 +73,25 @@ def code_request(state: FunctionState, request: Requested, now: datetime.datetim
     needs_code = isinstance(event, BuildStart) or (
         isinstance(event, FunctionDeploy) and event.has_source and not event.image
     )
-    if not needs_code or state.knows(event.meta):
+    if not needs_code or state.has_handled(event.meta):
         return None
-    return builds.code_request(Transition(held_settings.migrated(state), request, now))
+    return builds.code_request(Transition(held_settings.migrate_legacy_state(state), request, now))
 
 
-def decide(state: FunctionState, stimulus: Stimulus, now: datetime.datetime) -> Decision:
+def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -> Decision:
     """Return the next state and the commands that lead to it. Raises InvalidTransition."""
-    step = Transition(state, stimulus, now)
-    if isinstance(stimulus, Requested):
-        if state.knows(step.meta):
-            return transition.repeated(state, step.meta)
-        if step.outdated and not isinstance(stimulus.event, BuildComplete | BuildFailed | FunctionRestart):
+    step = Transition(state, machine_input, now)
+    if isinstance(machine_input, EventInput):
+        if state.has_handled(step.meta):
+            return transition.handle_duplicate(state, step.meta)
+        if step.outdated and not isinstance(
+            machine_input.event, BuildComplete | BuildFailed | FunctionRestart
+        ):
             return replies.outdated(state, step.meta)
-        step = replace(step, state=held_settings.migrated(state))
-    handler = TRANSITIONS.get((state.phase, kind(stimulus)))
+        step = replace(step, state=held_settings.migrate_legacy_state(state))
+    handler = TRANSITIONS.get((state.phase, input_type(machine_input)))
     if handler is None:
-        raise InvalidTransition(state, stimulus)
+        raise InvalidTransition(state, machine_input)
     return handler(step)
 
 
@@ -99,56 +99,56 @@ _Handler = Callable[[Transition], Decision]
 
 
 _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
-    BuildStart: builds.start,
-    BuildAdmitted: builds.begin,
-    BuildCancel: builds.cancel,
-    BuildComplete: builds.succeed,
-    BuildFailed: builds.late,
-    ImageScanned: builds.see_scan,
+    BuildStart: builds.start_build,
+    BuildAdmitted: builds.start_queued_build,
+    BuildCancel: builds.cancel_build,
+    BuildComplete: builds.complete_build,
+    BuildFailed: builds.skip_late_result,
+    ImageScanned: builds.record_scan,
     FunctionDeploy: deployments.deploy,
     FunctionRestart: deployments.restart,
-    FunctionRollback: deployments.bring_back,
+    FunctionRollback: deployments.restore_deleted,
     ServiceDelete: deployments.delete,
     Reconcile: deployments.reconcile,
-    DriftSeen: deployments.see_drift,
+    DriftObserved: deployments.record_drift,
     DriftHeal: deployments.heal_drift,
     FunctionPromote: rollouts.promote,
     RolloutObserved: rollouts.observe,
-    ServiceLost: rollouts.lose_service,
-    TrialEnded: rollouts.end_trial,
+    ServiceLost: rollouts.record_service_loss,
+    TrialEnded: rollouts.end_replay_test,
 }
 
 TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
     **{(phase, stimulus): handler for stimulus, handler in _IN_ANY_PHASE.items() for phase in Phase},
     (Phase.READY, FunctionRollback): deployments.rollback,
     (Phase.UPDATING, FunctionRollback): deployments.rollback,
-    (Phase.BUILDING, BuildFailed): builds.fail,
-    (Phase.UPDATING, BuildFailed): builds.fail,
-    (Phase.DELETED, BuildComplete): builds.late,
-    (Phase.DELETED, TombstoneExpired): deployments.forget,
-    (Phase.ABSENT, TombstoneExpired): deployments.forget,
+    (Phase.BUILDING, BuildFailed): builds.fail_build,
+    (Phase.UPDATING, BuildFailed): builds.fail_build,
+    (Phase.DELETED, BuildComplete): builds.skip_late_result,
+    (Phase.DELETED, TombstoneExpired): deployments.remove_tombstone,
+    (Phase.ABSENT, TombstoneExpired): deployments.remove_tombstone,
 }
-"""The handler of each phase and stimulus; a missing pair is a defect."""
+"""The handler for each phase and input. A missing pair is a bug."""
 
 
-# Decides the end of a build that has only begun, so that a plan shows what will be there then.
+# Predicts the end of a build that has just started, so that a plan shows the final state.
 
 
-def after_build(state: FunctionState, request: Requested, now: datetime.datetime) -> FunctionState:
-    """Return the state after the successful build that the event has begun, joined or configured.
+def after_build(state: FunctionState, request: EventInput, now: datetime.datetime) -> FunctionState:
+    """Return the state after the build that the event started, joined or configured succeeds.
 
-    `state` is the one after the event; without such a build it is returned unchanged. The image to come
-    stands under its tag, as its digest is not known yet. Its scan and its trial are taken to go well.
+    `state` is the state after the event. Without such a build, it is returned unchanged. The future image is
+    named by its tag, because its digest is not known yet. Its scan and replay test are assumed to pass.
     """
     if not isinstance(request.event, BuildRequest) or state.build is None or not state.build.is_live:
         return state
-    return ended(state, replace(request, scan_policy=OPEN, passes_trial=True), now)[0]
+    return with_build_completed(state, replace(request, scan_policy=ALLOW_ALL, passes_trial=True), now)[0]
 
 
-def ended(
-    state: FunctionState, request: Requested, now: datetime.datetime, pushed: Pushed | None = None
+def with_build_completed(
+    state: FunctionState, request: EventInput, now: datetime.datetime, pushed: PushedImage | None = None
 ) -> tuple[FunctionState, BuildComplete]:
-    """Return the state after the success of the build that the event has begun, and the event of that.
+    """Return the state after the event's build succeeds, and the event for that success.
 
     `pushed` is its image, if that is known.
     """
@@ -164,5 +164,5 @@ def ended(
         image_digest=pushed.digest if pushed else None,
         image_bytes=pushed.image_bytes if pushed else None,
     )
-    end = replace(request, event=result, build=None, superseded=(), build_queue=None)
-    return decide(state, end, now)[0], result
+    completion = replace(request, event=result, build=None, superseded=(), build_queue=None)
+    return decide(state, completion, now)[0], result

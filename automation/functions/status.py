@@ -1,7 +1,7 @@
-"""How a function or an environment is, since when, by whose change, and what to do next. Pure.
+"""The status of a function or an environment: its conditions, their causes and their remedies. Pure.
 
-This is the only place that decides it. REST, terminal, console, `deploy`, restorations and the doctor show
-what `status_of` returns. Its input is a function's description, and what was observed beside the record.
+No other module decides the status. The REST API, CLI, console, `deploy`, restores and `doctor` all show what
+`status_of` returns. Its input is a function's description, plus live observations.
 """
 
 import datetime
@@ -18,11 +18,12 @@ from automation.functions.error_texts import NOT_RUN_PREFIXES
 Json = Mapping[str, Any]
 
 FAILING: Final = "failing"
-"""State of a function that runs, while its calls fail, no events reach it, or its public address is down."""
+"""State of a running function whose invocations fail, whose events are not delivered, or whose address is
+down.
+"""
 
-_SHORT: Final = 200
-"""Characters of a cause in one line."""
-_PLACE: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
+_MAX_HEADLINE_CHARACTERS: Final = 200
+_ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Where Python and Node.js say that a function's code cannot be loaded."""
 _MISSING_SECRET: Final = re.compile(
     r'secret "(?P<secret>[^"]+)" not found'
@@ -31,17 +32,17 @@ _MISSING_SECRET: Final = re.compile(
 
 
 class Level(enum.StrEnum):
-    """What a condition asks of people."""
+    """The severity of a condition."""
 
     FAILED = "failed"
     ASKS = "asks"
-    """Nothing is broken, but somebody has to decide."""
+    """Nothing is broken, but a user has to decide."""
     WAITS = "waits"
-    """The platform goes on by itself."""
+    """The platform continues by itself."""
 
 
 class Reason(enum.StrEnum):
-    """Kinds of conditions, in the order in which they are told."""
+    """Kinds of conditions, in display order."""
 
     REVISION_FAILED = "RevisionFailed"
     UNDELIVERED = "EventsUndelivered"
@@ -63,13 +64,13 @@ class Reason(enum.StrEnum):
     STARTING = "Starting"
     DELETED = "Deleted"
     OVERTAKEN = "Overtaken"
-    """Of one deployment only, see `outcome`."""
+    """Applies to a single deployment. See `deployment_outcome`."""
     DEPENDENCY = "DependencyAway"
     UNKNOWN = "FunctionsUnknown"
     BACKLOG = "EventsWaiting"
     DEAD_LETTERS = "DeadLetters"
     TASK_FAILING = "BackgroundTaskFailing"
-    """These five are of an environment."""
+    """These five apply to an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)
@@ -79,26 +80,26 @@ _UNAVAILABLE: Final = (Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS
 
 @dataclass(frozen=True, kw_only=True)
 class Remedy:
-    """One thing to do next, for each place that can offer it."""
+    """A suggested next action, in the form that each client can offer."""
 
     label: str
     command: str = ""
     """Arguments of `kn-lambda`; empty: there is no such command."""
     page: str = ""
-    """Address below the console's; empty: there is no such page."""
+    """A path in the console, or empty."""
     event: str = ""
     """Type of the event that does it, without the platform's prefix; empty: none does."""
     data: Json = field(default_factory=dict)
 
     @property
     def is_typed(self) -> bool:
-        """Whether only a terminal can do it."""
+        """Whether it is available only in the CLI."""
         return not (self.page or self.event)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Condition:
-    """One thing that is wrong, waits for a person, or is under way."""
+    """One thing that is wrong, waits for a user, or is in progress."""
 
     reason: Reason
     level: Level = Level.FAILED
@@ -115,16 +116,16 @@ class Condition:
     place: Json | None = None
     """`revision`, `file` and `line` of the code that failed."""
     remedies: tuple[Remedy, ...] = ()
-    """The likely one first."""
+    """The most likely one first."""
 
     @property
     def headline(self) -> str:
-        """The cause in a few words. Of a compiler's lines about a place the last one says what is wrong."""
+        """The cause in a few words. In a compiler's output, the last line says what is wrong."""
         first, *others = self.cause.strip().splitlines() or [""]
         if self.place and others:
             first = f"{others[-1].strip()} in {self.place['file']}, line {self.place['line']}"
         first = first.removeprefix("the build failed with ")
-        return first if len(first) <= _SHORT else f"{first[:_SHORT]}…"
+        return first if len(first) <= _MAX_HEADLINE_CHARACTERS else f"{first[:_MAX_HEADLINE_CHARACTERS]}…"
 
     @property
     def line(self) -> str:
@@ -132,14 +133,14 @@ class Condition:
         return ": ".join(filter(None, (self.title[:1].lower() + self.title[1:], self.headline)))
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as REST has it."""
+        """Return it as JSON for the REST API."""
         remedies = list(map(asdict, self.remedies))
         return {**asdict(self), "headline": self.headline, "line": self.line, "remedies": remedies}
 
 
 @dataclass(frozen=True, kw_only=True)
 class Observed:
-    """What is seen of a function beside its description. What nobody has looked at stays empty."""
+    """Live observations of a function, in addition to its description. Unobserved fields are empty."""
 
     now: datetime.datetime | None = None
     failed: Sequence[Json] = ()
@@ -147,46 +148,52 @@ class Observed:
     has_more: bool = False
     """Whether further ones have failed."""
     asking: Sequence[tuple[str, Json]] = ()
-    """Durable runs that wait for somebody's answer, each with the step that asks."""
+    """Durable runs that wait for a callback, each with its callback step."""
     undelivered: str = ""
     """Why no events reach it."""
 
 
 @dataclass(frozen=True)
 class Status:
-    """How a function is."""
+    """The status of a function."""
 
     state: str
     """Its phase, or FAILING."""
     conditions: tuple[Condition, ...]
-    """The worst first; none: all is well."""
+    """The worst first. Empty if the function is healthy."""
 
     def first(self, *reasons: Reason) -> Condition | None:
         """Return the worst condition with one of these reasons."""
-        return next((one for one in self.conditions if one.reason in reasons), None)
+        return next((condition for condition in self.conditions if condition.reason in reasons), None)
 
     @property
     def why(self) -> str:
         """Why its last deployment or build failed: the field `why` of lists."""
-        found = self.first(Reason.REVISION_FAILED, Reason.BUILD_FAILED, Reason.GIVEN_UP)
-        return "" if found is None else found.line if found.reason is Reason.GIVEN_UP else found.cause
+        failure = self.first(Reason.REVISION_FAILED, Reason.BUILD_FAILED, Reason.GIVEN_UP)
+        return "" if failure is None else failure.line if failure.reason is Reason.GIVEN_UP else failure.cause
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as REST has it."""
-        return {"state": self.state, "conditions": [one.as_json() for one in self.conditions]}
+        """Return it as JSON for the REST API."""
+        return {"state": self.state, "conditions": [condition.as_json() for condition in self.conditions]}
 
 
-def status_of(found: Json, seen: Observed | None = None) -> Status:
-    """Return how a function is; `found` is its description."""
-    seen = seen or Observed()
-    if found["phase"] == "deleted":
-        return Status("deleted", tuple(_deleted(found)))
-    kinds = _failures(found, seen), _questions(found, seen), _trial(found), _risks(found), _work(found)
-    conditions = [one for kind in kinds for one in kind]
-    if problem := found.get("address_problem"):
-        conditions.append(_address_condition(_name(found), problem))
-    conditions.sort(key=lambda one: [*Level].index(one.level))
-    return Status(_state(found["phase"], conditions), tuple(conditions))
+def status_of(description: Json, observed: Observed | None = None) -> Status:
+    """Return a function's status from its description."""
+    observed = observed or Observed()
+    if description["phase"] == "deleted":
+        return Status("deleted", tuple(_deleted_conditions(description)))
+    groups = (
+        _failure_conditions(description, observed),
+        _decision_conditions(description, observed),
+        _replay_test_conditions(description),
+        _risk_conditions(description),
+        _progress_conditions(description),
+    )
+    conditions = [condition for group in groups for condition in group]
+    if problem := description.get("address_problem"):
+        conditions.append(_address_condition(_name(description), problem))
+    conditions.sort(key=lambda condition: [*Level].index(condition.level))
+    return Status(_state(description["phase"], conditions), tuple(conditions))
 
 
 def add_address_problem(status: Json, name: str, problem: Json) -> dict[str, Any]:
@@ -196,18 +203,20 @@ def add_address_problem(status: Json, name: str, problem: Json) -> dict[str, Any
     """
     added = _address_condition(name, problem)
     conditions = sorted(
-        [*status["conditions"], added.as_json()], key=lambda one: [*Level].index(one["level"])
+        [*status["conditions"], added.as_json()], key=lambda condition: [*Level].index(condition["level"])
     )
     return {"state": _state(status["state"], [added]), "conditions": conditions}
 
 
 def _state(phase: str, conditions: Sequence[Condition]) -> str:
-    fails = any(one.level is Level.FAILED and one.reason in _UNAVAILABLE for one in conditions)
-    return FAILING if fails and phase == "ready" else phase
+    is_failing = any(
+        condition.level is Level.FAILED and condition.reason in _UNAVAILABLE for condition in conditions
+    )
+    return FAILING if is_failing and phase == "ready" else phase
 
 
 def _address_condition(name: str, problem: Json) -> Condition:
-    """Return that a public address is not ready. It is no fault of a revision, so `outcome` ignores it."""
+    """Return the condition for an unready public address. It is not a revision's fault."""
     waits_for_certificate = problem["waits_for_certificate"]
     watch = Remedy(label="Watch the function", command=f"get {name} --watch")
     check = Remedy(label="Check the environment", command="env doctor")
@@ -223,61 +232,69 @@ def _address_condition(name: str, problem: Json) -> Condition:
     )
 
 
-def outcome(found: Json, revision: int | None, build: str = "", trial: str = "") -> Condition | None:
-    """Return how one deployment stands, known by its revision, its build or its trial; None: it is ready.
+def deployment_outcome(
+    description: Json, revision: int | None, build: str = "", trial: str = ""
+) -> Condition | None:
+    """Return the condition of one deployment, or None if it is ready.
 
-    Without any the newest one is meant.
+    The deployment is identified by its revision, its build or its replay test. The default is the newest one.
     """
-    status, name, latest = status_of(found), _name(found), found["build"] or {}
-    tried = own_trial(found, build, trial)
-    if (tried or trial) and not (revision := tried.get("revision")):
-        held = status.first(Reason.TRYING, Reason.TRIED) if tried else None
-        return held or _overtaken(None, f"your replay test of {name} was aborted", f"get {name}")
-    own = (one["revision"] for one in found["revisions"] if build and one["build_id"] == build)
+    status, name, latest = status_of(description), _name(description), description["build"] or {}
+    test = matching_replay_test(description, build, trial)
+    if (test or trial) and not (revision := test.get("revision")):
+        test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
+        return test_condition or _superseded_condition(
+            None, f"your replay test of {name} was aborted", f"get {name}"
+        )
+    build_revisions = (
+        entry["revision"] for entry in description["revisions"] if build and entry["build_id"] == build
+    )
     # Ids of builds may repeat: an earlier revision is not that of a build which has not succeeded.
     if latest.get("build_id") != build or latest["status"] == "succeeded":
-        revision = revision or next(own, None)
+        revision = revision or next(build_revisions, None)
     if revision is None:
         if build and latest.get("build_id") != build:
-            return _overtaken(latest.get("by"), f"your build of {name} was aborted", f"get {name} --watch")
+            return _superseded_condition(
+                latest.get("by"), f"your build of {name} was aborted", f"get {name} --watch"
+            )
         if latest.get("status") == "cancelled":
-            why = latest["message"] or latest["reason"] or ""
-            return Condition(reason=Reason.BUILD_FAILED, title="The build was cancelled", cause=why)
-        if of_build := status.first(Reason.BUILD_FAILED, Reason.BUILDING):
-            return of_build
-    if revision is None or revision == (found["given_up"] or {}).get("revision"):
-        if given_up := status.first(Reason.GIVEN_UP):
-            return given_up
-    elif revision < (found["revision"] or 0):
-        later = f"revision {found['revision']} of {name} replaced revision {revision}"
-        return _overtaken(found["revisions"][0].get("by"), later, f"history {name}")
-    if found["revision"] is None:
-        return _overtaken(None, f"{name} is {found['phase']}", f"events {name}")
+            reason = latest["message"] or latest["reason"] or ""
+            return Condition(reason=Reason.BUILD_FAILED, title="The build was cancelled", cause=reason)
+        if build_condition := status.first(Reason.BUILD_FAILED, Reason.BUILDING):
+            return build_condition
+    if revision is None or revision == (description["given_up"] or {}).get("revision"):
+        if aborted := status.first(Reason.GIVEN_UP):
+            return aborted
+    elif revision < (description["revision"] or 0):
+        cause = f"revision {description['revision']} of {name} replaced revision {revision}"
+        return _superseded_condition(description["revisions"][0].get("by"), cause, f"history {name}")
+    if description["revision"] is None:
+        return _superseded_condition(None, f"{name} is {description['phase']}", f"events {name}")
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
 
 
-def own_trial(found: Json, build: str, trial: str) -> Json:
-    """Return a function's latest trial if it has this id, or is of this build; else nothing."""
-    tried, latest = found.get("trial") or {}, found["build"] or {}
-    is_built = build and tried.get("build_id") == build and latest.get("status") == "succeeded"
-    return tried if is_built or (trial and tried.get("id") == trial) else {}
+def matching_replay_test(description: Json, build: str, trial: str) -> Json:
+    """Return a function's latest replay test if it has this ID or build, or else an empty one."""
+    test, latest = description.get("trial") or {}, description["build"] or {}
+    is_built = build and test.get("build_id") == build and latest.get("status") == "succeeded"
+    return test if is_built or (trial and test.get("id") == trial) else {}
 
 
-def _trial(found: Json) -> Iterator[Condition]:
-    trial, name = found.get("trial") or {}, _name(found)
+def _replay_test_conditions(description: Json) -> Iterator[Condition]:
+    trial, name = description.get("trial") or {}, _name(description)
     if trial.get("status") not in ("running", "waiting"):
         return
-    go = Remedy(
+    promote = Remedy(
         label="Promote",
         command=f"promote {name} --trial {trial['id']}",
         event="command.function.promote",
         data={"trial": trial["id"]},
     )
-    stay = _rollback(found, found["revision"], f"Keep revision {found['revision']}")
-    see = Remedy(label="View test results", command=f"trial {name}", page=f"functions/{name}/trial")
+    keep = _rollback(description, description["revision"], f"Keep revision {description['revision']}")
+    view = Remedy(label="View test results", command=f"trial {name}", page=f"functions/{name}/trial")
     verdict = trial["verdict"]
     was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
-    again = [Remedy(label="Retry the replay test", command="deploy --try")] if was_not_run else []
+    retry = [Remedy(label="Retry the replay test", command="deploy --try")] if was_not_run else []
     yield Condition(
         reason=Reason.TRIED if verdict else Reason.TRYING,
         level=Level.ASKS if verdict else Level.WAITS,
@@ -286,70 +303,77 @@ def _trial(found: Json) -> Iterator[Condition]:
         note=f"Revision {trial['beside']} is serving traffic.",
         since=trial["began_at"],
         by=trial["by"],
-        remedies=(*([see] if verdict and any(verdict["calls"].values()) else []), *again, go, stay)
+        remedies=(*([view] if verdict and any(verdict["calls"].values()) else []), *retry, promote, keep)
         if verdict
         else (),
     )
 
 
-def _deleted(found: Json) -> Iterator[Condition]:
-    if number := found.get("deleted_revision"):
+def _deleted_conditions(description: Json) -> Iterator[Condition]:
+    if number := description.get("deleted_revision"):
         yield Condition(
             reason=Reason.DELETED,
             level=Level.WAITS,
             title="The function can be restored",
             note="Its code and settings are retained for one day.",
-            remedies=(_rollback(found, number, "Restore"),),
+            remedies=(_rollback(description, number, "Restore"),),
         )
 
 
-def _overtaken(by: str | None, cause: str, command: str) -> Condition:
-    whose = f"a change by {by}" if by else "another change"
+def _superseded_condition(by: str | None, cause: str, command: str) -> Condition:
+    change = f"a change by {by}" if by else "another change"
     return Condition(
         reason=Reason.OVERTAKEN,
-        title=f"Your change was superseded by {whose}",
+        title=f"Your change was superseded by {change}",
         cause=cause,
         by=by,
         remedies=(Remedy(label="View details", command=command),),
     )
 
 
-def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
-    rollout, build = found["rollout"] or {}, found["build"] or {}
+def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
+    rollout, build = description["rollout"] or {}, description["build"] or {}
     if rollout.get("failure"):
-        title, back = f"Revision {found['revision']} failed", _back(found)
-        failed = _of_revision(found, found["revision"], Reason.REVISION_FAILED, title, rollout["failure"])
+        title, rollback = f"Revision {description['revision']} failed", _rollback_remedies(description)
+        failed = _revision_failure(
+            description, description["revision"], Reason.REVISION_FAILED, title, rollout["failure"]
+        )
         # A missing secret is the cause, so storing it comes before a rollback.
-        store = _secret_remedies(found, found["revision"], rollout["failure"])
-        yield replace(failed, remedies=(*store, *back) if store else (*back, *failed.remedies))
-    if seen.undelivered:
-        look = Remedy(label="Check the environment", command="doctor", page="platform")
+        secret_remedies = _secret_remedies(description, description["revision"], rollout["failure"])
+        yield replace(
+            failed,
+            remedies=(*secret_remedies, *rollback) if secret_remedies else (*rollback, *failed.remedies),
+        )
+    if observed.undelivered:
+        check = Remedy(label="Check the environment", command="doctor", page="platform")
         title = "The function is running but receives no events"
-        remedies = _trigger_remedies(seen.undelivered, look)
-        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=seen.undelivered, remedies=remedies)
-    yield from _failed_calls(found, seen)
+        remedies = _trigger_remedies(observed.undelivered, check)
+        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
+    yield from _failed_invocation_conditions(description, observed)
     if build.get("status") == "failed":
         yield Condition(
             reason=Reason.BUILD_FAILED,
             title="The last build failed",
             cause=build["message"] or build["reason"] or "",
-            note=f"Revision {found['revision']} is still running."
-            if found["revision"]
+            note=f"Revision {description['revision']} is still running."
+            if description["revision"]
             else "No revision is running yet.",
             since=build["completed_at"],
             by=build.get("by"),
-            remedies=(_build_log(build), _code(found)),
+            remedies=(_build_log(build), _edit_code_remedy(description)),
         )
-    if gone := found["given_up"]:
-        title = f"Revision {gone['revision']} was aborted and rolled back to revision {gone['restored']}"
-        yield _of_revision(found, gone["revision"], Reason.GIVEN_UP, title, gone["failure"])
+    if aborted := description["given_up"]:
+        title = (
+            f"Revision {aborted['revision']} was aborted and rolled back to revision {aborted['restored']}"
+        )
+        yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, aborted["failure"])
 
 
-def _of_revision(found: Json, number: int, reason: Reason, title: str, failure: str) -> Condition:
-    """Return that a revision did not get to work."""
-    revision, places = _revision(found, number), _PLACE.findall(failure)
+def _revision_failure(description: Json, number: int, reason: Reason, title: str, failure: str) -> Condition:
+    """Return the condition for a revision that did not start."""
+    revision, locations = _revision(description, number), _ERROR_LOCATION.findall(failure)
     was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
-    log = Remedy(label="View logs", command=f"logs {_name(found)}")
+    log = Remedy(label="View logs", command=f"logs {_name(description)}")
     return Condition(
         reason=reason,
         title=title,
@@ -357,77 +381,98 @@ def _of_revision(found: Json, number: int, reason: Reason, title: str, failure: 
         since=revision.get("deployed_at"),
         revision=number,
         by=revision.get("by"),
-        place={"revision": number, "file": places[0][0], "line": int(places[0][1])} if places else None,
-        remedies=_secret_remedies(found, number, failure) or (*([log] if was_started else []), _code(found)),
+        place={"revision": number, "file": locations[0][0], "line": int(locations[0][1])}
+        if locations
+        else None,
+        remedies=_secret_remedies(description, number, failure)
+        or (*([log] if was_started else []), _edit_code_remedy(description)),
     )
 
 
-def _secret_remedies(found: Json, number: int, failure: str) -> tuple[Remedy, ...]:
-    """Return the commands that store what the kubelet reports as missing; the service cannot read Secrets."""
+def _secret_remedies(description: Json, number: int, failure: str) -> tuple[Remedy, ...]:
+    """Return the commands that store what the kubelet reports as missing.
+
+    The control plane cannot read Secrets itself.
+    """
     missing = _MISSING_SECRET.search(failure)
     if missing is None:
         return ()
     secret, key = missing["secret"] or missing["of_key"], missing["key"]
-    variables = _revision(found, number).get("configuration", {}).get("secrets", ())
-    keys = [key] if key else dict.fromkeys(one["key"] for one in variables if one["secret"] == secret)
-    commands = {key: texts.secret_set_command(_name(found), secret, key) for key in keys}
+    variables = _revision(description, number).get("configuration", {}).get("secrets", ())
+    keys = (
+        [key]
+        if key
+        else dict.fromkeys(variable["key"] for variable in variables if variable["secret"] == secret)
+    )
+    commands = {key: texts.secret_set_command(_name(description), secret, key) for key in keys}
     return tuple(
         Remedy(label=f"Set secret {key}", command=command) for key, command in commands.items() if command
     )
 
 
-def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
-    rollout, serving = found["rollout"], {found["revision"]}
-    if not rollout or rollout["ready_at"] or rollout["failure"]:  # else a new one is about to take over
-        serving = {one["revision"] for one in found["revisions"] if texts.traffic(found, one)}
-    recent = [one for one in seen.failed if seen.now and failed_calls.may_go_on(one, serving, seen.now)]
-    # While the Broker tries, nobody has to act. But of a busy function it always tries the latest calls.
-    final = failed_calls.grouped(one for one in recent if seen.has_more or not one["next_try_at"])
-    errors = final or failed_calls.grouped(recent)
+def _failed_invocation_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
+    rollout, serving = description["rollout"], {description["revision"]}
+    # otherwise a new revision is about to take over
+    if not rollout or rollout["ready_at"] or rollout["failure"]:
+        serving = {
+            entry["revision"]
+            for entry in description["revisions"]
+            if texts.traffic_percent(description, entry)
+        }
+    recent = [
+        entry
+        for entry in observed.failed
+        if observed.now and failed_calls.may_recur(entry, serving, observed.now)
+    ]
+    # No action is needed while the Broker retries. A busy function always has retries pending, though.
+    final = failed_calls.group_failures(
+        entry for entry in recent if observed.has_more or not entry["next_try_at"]
+    )
+    errors = final or failed_calls.group_failures(recent)
     if not errors:
         return
-    usual, count = max(errors, key=lambda one: one.count), sum(one.count for one in errors)
-    # Who goes back to a revision that failed in the same way has gained nothing.
-    kinds, earlier = {one.kind for one in errors}, texts.earlier(found)
-    alike = failed_calls.grouped(seen.failed, states=("failed", "sent-again", "succeeded"))
-    began = [one.began_with for one in alike if one.kind in kinds]
-    since = None if None in began else min(filter(None, began))
-    back = _back(found) if final and since == found["revision"] else ()
-    run, frame = usual.typical, failed_calls.frame_of(usual.typical)
+    most_frequent, count = max(errors, key=lambda entry: entry.count), sum(entry.count for entry in errors)
+    # Do not suggest a rollback to a revision that failed in the same way.
+    kinds, earlier = {entry.kind for entry in errors}, texts.rollback_revision(description)
+    all_groups = failed_calls.group_failures(observed.failed, states=("failed", "sent-again", "succeeded"))
+    first_revisions = [entry.began_with for entry in all_groups if entry.kind in kinds]
+    since = None if None in first_revisions else min(filter(None, first_revisions))
+    rollback = _rollback_remedies(description) if final and since == description["revision"] else ()
+    run, frame = most_frequent.typical, failed_calls.frame_of(most_frequent.typical)
     show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
-    last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
-    calls = f"{('At least ' if seen.has_more else '')}{texts.counted(count, 'invocation')} failed"
+    view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
+    summary = f"{('At least ' if observed.has_more else '')}{texts.pluralize(count, 'invocation')} failed"
     yield Condition(
         reason=Reason.CALLS_FAILED,
         level=Level.FAILED if final else Level.WAITS,
-        title=calls
+        title=summary
         + (f" since revision {since}" if since else "")
         + ("" if final else " and will be retried"),
-        cause=" in ".join(filter(None, (usual.message, usual.place))),
-        note=f"Revision {earlier} did not have this failure." if back else "",
-        since=min(each["began_at"] for one in errors for each in one.runs),
+        cause=" in ".join(filter(None, (most_frequent.message, most_frequent.place))),
+        note=f"Revision {earlier} did not have this failure." if rollback else "",
+        since=min(failed_run["began_at"] for entry in errors for failed_run in entry.runs),
         revision=since,
-        by=_revision(found, since).get("by"),
+        by=_revision(description, since).get("by"),
         place={"revision": run["revision"], "file": frame["file"], "line": frame["line"]} if frame else None,
-        remedies=(*back, last) if back else (last, _code(found)),
+        remedies=(*rollback, view_last) if rollback else (view_last, _edit_code_remedy(description)),
     )
 
 
-def _questions(found: Json, seen: Observed) -> Iterator[Condition]:
-    rollout, parked = found["rollout"] or {}, found["parked"]
+def _decision_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
+    rollout, parked = description["rollout"] or {}, description["parked"]
     if parked:
         plan, by = parked["plan_id"], parked.get("parked_by")
         yield Condition(
             reason=Reason.APPROVAL,
             level=Level.ASKS,
             title=f"A change by {by} is pending approval" if by else "A change is pending approval",
-            cause="; ".join(parked.get("summary") or ()) or texts.wanted(parked["type"]),
+            cause="; ".join(parked.get("summary") or ()) or texts.describe_pending_intent(parked["type"]),
             note="Another user must approve it." if by else "",
             since=parked["parked_at"],
             by=by,
             remedies=(Remedy(label="Review the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
         )
-    for run, step in seen.asking:
+    for run, step in observed.asking:
         command = f"runs callback {run[: texts.RUN_CHARACTERS]} {quote(step['name'] or step['id'])} DATA"
         yield Condition(
             reason=Reason.QUESTION,
@@ -442,20 +487,20 @@ def _questions(found: Json, seen: Observed) -> Iterator[Condition]:
         yield Condition(
             reason=Reason.CANARY,
             level=Level.ASKS,
-            title=f"Revision {found['revision']} {texts.share(rollout)}",
+            title=f"Revision {description['revision']} {texts.describe_rollout_traffic(rollout)}",
             since=rollout["ready_at"],
-            revision=found["revision"],
-            by=found["revisions"][0].get("by"),
-            remedies=(*promotions(found), *_back(found)),
+            revision=description["revision"],
+            by=description["revisions"][0].get("by"),
+            remedies=(*promotions(description), *_rollback_remedies(description)),
         )
 
 
-def _risks(found: Json) -> Iterator[Condition]:
-    name = _name(found)
-    again = Remedy(
+def _risk_conditions(description: Json) -> Iterator[Condition]:
+    name = _name(description)
+    rebuild = Remedy(
         label="Rebuild", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
     )
-    if exposure := found.get("exposure"):
+    if exposure := description.get("exposure"):
         worst, others = exposure["findings"][0], len(exposure["findings"]) - 1
         fixed = f"fixed in {worst['fixed']}" if worst["fixed"] else "no fix available"
         yield Condition(
@@ -465,23 +510,23 @@ def _risks(found: Json) -> Iterator[Condition]:
             cause=f"{worst['id']} in {worst['package']}, {fixed}"
             + (f", and {others} more" if others else ""),
             since=exposure["found_at"],
-            remedies=(again,),
+            remedies=(rebuild,),
         )
-    if drift := found["drift"]:
-        see = Remedy(label="View drift", command=f"diff {name} --drift", page=f"functions/{name}#drift")
+    if drift := description["drift"]:
+        view = Remedy(label="View drift", command=f"diff {name} --drift", page=f"functions/{name}#drift")
         title = "The function's Kubernetes objects have drifted"
         yield Condition(
-            reason=Reason.DRIFT, level=Level.ASKS, title=title, since=drift["found_at"], remedies=(see,)
+            reason=Reason.DRIFT, level=Level.ASKS, title=title, since=drift["found_at"], remedies=(view,)
         )
-    if found.get("outdated_wrapper"):
+    if description.get("outdated_wrapper"):
         yield Condition(
             reason=Reason.OUTDATED_WRAPPER,
             level=Level.ASKS,
             title="The function is public and its runtime wrapper is outdated",
             cause="callers can bypass its authentication until it is rebuilt",
-            remedies=(again,),
+            remedies=(rebuild,),
         )
-    if found.get("deceivable"):
+    if description.get("deceivable"):
         yield Condition(
             reason=Reason.DECEIVABLE,
             level=Level.ASKS,
@@ -491,57 +536,57 @@ def _risks(found: Json) -> Iterator[Condition]:
         )
 
 
-def _work(found: Json) -> Iterator[Condition]:
-    rollout, build = found["rollout"] or {}, found["build"] or {}
+def _progress_conditions(description: Json) -> Iterator[Condition]:
+    rollout, build = description["rollout"] or {}, description["build"] or {}
     if build.get("status") in ("queued", "running"):
         queue = build.get("queue")
-        place = f"position {queue['position']} of {queue['waiting']} in the queue" if queue else ""
+        position = f"position {queue['position']} of {queue['waiting']} in the queue" if queue else ""
         yield Condition(
             reason=Reason.BUILDING,
             level=Level.WAITS,
             title="A build is queued" if build["status"] == "queued" else "A build is in progress",
-            cause=place or build.get("waits") or "",
+            cause=position or build.get("waits") or "",
             since=build["requested_at"],
             by=build.get("by"),
             remedies=(_build_log(build),),
         )
-    newest = next(iter(found["revisions"]), None)
+    newest = next(iter(description["revisions"]), None)
     if rollout and newest and not (rollout["ready_at"] and newest["ready_at"]) and not rollout["failure"]:
         yield Condition(
             reason=Reason.STARTING,
             level=Level.WAITS,
-            title=f"Revision {found['revision']} is not ready yet",
+            title=f"Revision {description['revision']} is not ready yet",
             cause=rollout.get("waits") or "",
             note=f"Revision {rollout['stable']} is serving traffic." if rollout["stable"] else "",
             since=rollout["began_at"],
-            revision=found["revision"],
+            revision=description["revision"],
             by=newest.get("by"),
-            remedies=_secret_remedies(found, found["revision"], rollout.get("waits") or ""),
+            remedies=_secret_remedies(description, description["revision"], rollout.get("waits") or ""),
         )
 
 
-def promotions(found: Json) -> list[Remedy]:
-    """Return the shares of the calls that the newest revision can get: its next step's, and all."""
-    shares = {texts.next_share(found["rollout"]): ("", ""), 100: ("all", " --all")}
+def promotions(description: Json) -> list[Remedy]:
+    """Return the remedies that promote the newest revision to its next step and to all traffic."""
+    shares = {texts.next_traffic_percent(description["rollout"]): ("", ""), 100: ("all", " --all")}
     return [
         Remedy(
-            label=f"Send {part or f'{percent}% of'} traffic to revision {found['revision']}",
-            command=f"promote {_name(found)}{flag if len(shares) > 1 else ''}",
+            label=f"Send {amount or f'{percent}% of'} traffic to revision {description['revision']}",
+            command=f"promote {_name(description)}{flag if len(shares) > 1 else ''}",
             event="command.function.promote",
             data={"percent": percent},
         )
-        for percent, (part, flag) in shares.items()
+        for percent, (amount, flag) in shares.items()
     ]
 
 
-def _back(found: Json) -> tuple[Remedy, ...]:
-    """Return the way to the last revision that worked, if there is one."""
-    number = texts.earlier(found)
-    return (_rollback(found, number, f"Roll back to revision {number}"),) if number else ()
+def _rollback_remedies(description: Json) -> tuple[Remedy, ...]:
+    """Return the remedy that rolls back to the last healthy revision, if there is one."""
+    number = texts.rollback_revision(description)
+    return (_rollback(description, number, f"Roll back to revision {number}"),) if number else ()
 
 
-def _rollback(found: Json, number: int, label: str) -> Remedy:
-    command = f"rollback {_name(found)} {number}"
+def _rollback(description: Json, number: int, label: str) -> Remedy:
+    command = f"rollback {_name(description)} {number}"
     return Remedy(label=label, command=command, event="command.function.rollback", data={"revision": number})
 
 
@@ -550,21 +595,21 @@ def _build_log(build: Json) -> Remedy:
     return Remedy(label="View the build log", command=f"build logs {build_id}", page=f"builds/{build_id}")
 
 
-def _code(found: Json) -> Remedy:
-    return Remedy(label="Edit the code", page=f"functions/{_name(found)}/code")
+def _edit_code_remedy(description: Json) -> Remedy:
+    return Remedy(label="Edit the code", page=f"functions/{_name(description)}/code")
 
 
-def _revision(found: Json, number: int | None) -> Json:
-    return next((one for one in found["revisions"] if one["revision"] == number), {})
+def _revision(description: Json, number: int | None) -> Json:
+    return next((entry for entry in description["revisions"] if entry["revision"] == number), {})
 
 
-def _name(found: Json) -> str:
-    return f"{found['third_party_id']}/{found['parser_id']}"
+def _name(description: Json) -> str:
+    return f"{description['third_party_id']}/{description['parser_id']}"
 
 
-# What is wrong with the parts that all functions depend on.
+# Problems of the dependencies that all functions share.
 
-_PARTS: Final = {
+_DEPENDENCY_NAMES: Final = {
     "storage": "The code storage",
     "state": "The state backend",
     "rabbitmq": "The RabbitMQ server",
@@ -573,71 +618,73 @@ _PARTS: Final = {
 
 
 @dataclass(frozen=True, kw_only=True)
-class Surroundings:
-    """What is seen of the parts that all functions depend on."""
+class EnvironmentObservations:
+    """Observations of the dependencies that all functions share."""
 
     away: Mapping[str, str] = field(default_factory=dict)
-    """Why parts do not answer, by their names."""
+    """Why dependencies are unavailable, by name."""
     broker: str = ""
-    """Why the Broker takes no events."""
+    """Why the Broker does not accept events."""
     unready_triggers: Sequence[str] = ()
     """What is wrong with each of the platform's own Triggers that is missing or not ready."""
     backlog: Mapping[str, int] = field(default_factory=dict)
-    """Events that wait, where they are many: by function, or by Trigger if that is no function's."""
+    """Large event backlogs, by function, or by Trigger if it belongs to no function."""
     unknown: Sequence[str] = ()
     """Functions that are in the cluster, and not in the state."""
     failing_tasks: Sequence[Json] = ()
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     dead_letters: int = 0
     poison: int = 0
-    """Dead letters that are not sent again by themselves."""
+    """Dead letters that are not replayed automatically."""
 
 
-def is_trigger_missing(why: str) -> bool:
+def is_trigger_missing(reason: str) -> bool:
     """Return whether events are not delivered because a Trigger does not exist."""
-    return why.endswith("does not exist") and "is not ready" not in why
+    return reason.endswith("does not exist") and "is not ready" not in reason
 
 
-def _trigger_remedies(why: str, look: Remedy) -> tuple[Remedy, ...]:
+def _trigger_remedies(reason: str, check: Remedy) -> tuple[Remedy, ...]:
     restore = Remedy(label="Create the missing Trigger", command="env restore")
-    return (restore, look) if is_trigger_missing(why) else (look,)
+    return (restore, check) if is_trigger_missing(reason) else (check,)
 
 
-def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
-    """Return what is wrong with an environment: causes first, then what follows from them."""
+def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition, ...]:
+    """Return an environment's problems, with causes before their consequences."""
     doctor = (Remedy(label="Diagnose the problem", command="doctor"),)
-    found = [
+    conditions = [
         Condition(
             reason=Reason.DEPENDENCY,
-            title=f"{_PARTS.get(name, name)} is unavailable",
-            cause=why,
+            title=f"{_DEPENDENCY_NAMES.get(name, name)} is unavailable",
+            cause=reason,
             remedies=doctor,
         )
-        for name, why in seen.away.items()
+        for name, reason in observed.away.items()
     ]
-    if seen.broker:
+    if observed.broker:
         title, note = (
             "The Broker is not accepting events",
             "Functions receive no events, and builds are not rolled out.",
         )
-        found += [
-            Condition(reason=Reason.DEPENDENCY, title=title, cause=seen.broker, note=note, remedies=doctor)
+        conditions += [
+            Condition(
+                reason=Reason.DEPENDENCY, title=title, cause=observed.broker, note=note, remedies=doctor
+            )
         ]
-    if seen.unready_triggers:
-        found += [
+    if observed.unready_triggers:
+        conditions += [
             Condition(
                 reason=Reason.UNDELIVERED,
                 title="The Broker is dropping events",
-                cause="\n".join(seen.unready_triggers),
-                remedies=_trigger_remedies(seen.unready_triggers[0], doctor[0]),
+                cause="\n".join(observed.unready_triggers),
+                remedies=_trigger_remedies(observed.unready_triggers[0], doctor[0]),
             )
         ]
-    if seen.unknown:
-        title = f"The state backend is missing {texts.counted(len(seen.unknown), 'function')}"
-        found += [
-            Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(seen.unknown), remedies=doctor)
+    if observed.unknown:
+        title = f"The state backend is missing {texts.pluralize(len(observed.unknown), 'function')}"
+        conditions += [
+            Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(observed.unknown), remedies=doctor)
         ]
-    found += [
+    conditions += [
         Condition(
             reason=Reason.TASK_FAILING,
             title=f'The background task "{failure["task"]}" keeps failing',
@@ -646,18 +693,22 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
             since=failure["since"],
             remedies=doctor,
         )
-        for failure in seen.failing_tasks
+        for failure in observed.failing_tasks
     ]
-    for name, count in sorted(seen.backlog.items(), key=lambda one: -one[1]):
-        get = (Remedy(label="View the function", command=f"get {name}", page=f"functions/{name}"),)
-        title = f"{texts.counted(count, 'event')} queued for {name}"
-        found += [Condition(reason=Reason.BACKLOG, title=title, remedies=get if "/" in name else doctor)]
+    for name, count in sorted(observed.backlog.items(), key=lambda item: -item[1]):
+        view_function = (Remedy(label="View the function", command=f"get {name}", page=f"functions/{name}"),)
+        title = f"{texts.pluralize(count, 'event')} queued for {name}"
+        conditions += [
+            Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)
+        ]
     for count, title, flag, query in (
-        (seen.dead_letters, "could not be delivered", "", ""),
-        (seen.poison, "failed too many replays", " --poison", "?place=poison"),
+        (observed.dead_letters, "could not be delivered", "", ""),
+        (observed.poison, "failed too many replays", " --poison", "?place=poison"),
     ):
-        see = Remedy(label="View dead letters", command=f"dlq ls{flag}", page=f"dead-letters{query}")
-        said = f"{texts.counted(count, 'event')} {title}"
+        view = Remedy(label="View dead letters", command=f"dlq ls{flag}", page=f"dead-letters{query}")
+        full_title = f"{texts.pluralize(count, 'event')} {title}"
         if count:
-            found += [Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=said, remedies=(see,))]
-    return tuple(found)
+            conditions += [
+                Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=full_title, remedies=(view,))
+            ]
+    return tuple(conditions)

@@ -1,4 +1,4 @@
-"""Texts about functions, shared by the command line and the console: revisions, traffic, times."""
+"""Display texts about functions, shared by the CLI and the console: revisions, traffic and times."""
 
 import datetime
 import re
@@ -12,24 +12,26 @@ from components import naming
 # The input is a description as `description.describe` and the REST API return it.
 
 RUN_CHARACTERS: Final = 8
-"""Beginning of a run's id that is printed; it is enough to name the run."""
+"""Length of the run ID prefix that is printed. It is enough to identify the run."""
 VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_TYPES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
+_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 
 
-_BY_ITSELF: Final = "rollout-of-"
-"""Beginning of the cause of a revision that the platform restored."""
+_AUTOMATIC_ROLLBACK_PREFIX: Final = "rollout-of-"
+"""Prefix of the cause of a revision that the platform restored automatically."""
 
 
-def secret_references(found: Mapping[str, Any]) -> list[str]:
+def secret_references(description: Mapping[str, Any]) -> list[str]:
     """Return `SECRET/KEY` for the variables of the newest revision, and of one that still has traffic."""
-    if found["phase"] == "deleted":
+    if description["phase"] == "deleted":
         return []
     in_use = (
-        one for one in found["revisions"] if one["revision"] == found["revision"] or traffic(found, one)
+        entry
+        for entry in description["revisions"]
+        if entry["revision"] == description["revision"] or traffic_percent(description, entry)
     )
-    variables = (variable for one in in_use for variable in one["configuration"].get("secrets", ()))
-    return sorted({f"{one['secret']}/{one['key']}" for one in variables})
+    variables = (variable for entry in in_use for variable in entry["configuration"].get("secrets", ()))
+    return sorted({f"{entry['secret']}/{entry['key']}" for entry in variables})
 
 
 def secret_set_command(name: str, secret: str, key: str) -> str:
@@ -44,129 +46,129 @@ def secret_set_command(name: str, secret: str, key: str) -> str:
     return ""
 
 
-def share(rollout: Mapping[str, Any] | None) -> str:
-    """Return what the newest revision does, as the rest of a sentence; `rollout` is the description's."""
+def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:
+    """Describe the newest revision's traffic, as the rest of a sentence."""
     if rollout is None:
         return "receives all traffic"
     if rollout["failure"]:
         return "has failed"
-    percent = rollout["percent"] or next_share(rollout)
-    part = "all" if percent == 100 else f"{percent}% of"
+    percent = rollout["percent"] or next_traffic_percent(rollout)
+    amount = "all" if percent == 100 else f"{percent}% of"
     if not rollout["ready_at"]:
-        return f"will receive {part} traffic once it is ready"
+        return f"will receive {amount} traffic once it is ready"
     if percent == 100:
         return "receives all traffic"
     if not rollout["pause_seconds"]:
-        return f"receives {part} traffic and is waiting to be promoted"
-    following = next_share(rollout)
+        return f"receives {amount} traffic and is waiting to be promoted"
+    next_percent = next_traffic_percent(rollout)
     return (
-        f"receives {part} traffic and advances to {following}% automatically after "
+        f"receives {amount} traffic and advances to {next_percent}% automatically after "
         f"{rollout['pause_seconds']} s"
     )
 
 
-def next_share(rollout: Mapping[str, Any] | None) -> int:
+def next_traffic_percent(rollout: Mapping[str, Any] | None) -> int:
     """Return the percentage of the traffic that the newest revision gets by its next step."""
     return int((*(rollout["steps"] if rollout else ()), 100)[0])
 
 
-def standing(found: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
-    """Return what one of a function's revisions does, as `share` does for the newest one."""
+def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
+    """Describe the traffic of any of a function's revisions, as `share` does for the newest."""
     if revision["failure"]:
         return "was aborted"
-    if revision["revision"] == found["revision"]:
-        return share(found["rollout"])
-    if percent := traffic(found, revision):
+    if revision["revision"] == description["revision"]:
+        return describe_rollout_traffic(description["rollout"])
+    if percent := traffic_percent(description, revision):
         return f"receives {('all' if percent == 100 else f'{percent}% of')} traffic"
     return "was replaced" if revision["ready_at"] else "was replaced before it was ready"
 
 
-def counted(count: int, noun: str) -> str:
-    """Return a number of things, such as `1 call` or `1,200 calls`."""
+def pluralize(count: int, noun: str) -> str:
+    """Format a count with a noun, such as `1 invocation` or `1,200 invocations`."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
-def progress(said: Mapping[str, Any]) -> str:
-    """Return how far a Job is, as it logs: `page 3, 30%`; the value may be a share of 1, or a text."""
-    value, message = said["value"], said["message"]
+def format_progress(report: Mapping[str, Any]) -> str:
+    """Format a Job's logged progress, such as `page 3, 30%`. The value is a fraction or a string."""
+    value, message = report["value"], report["message"]
     is_share = isinstance(value, int | float) and 0 <= value <= 1
     return f"{message}, {f'{value:.0%}' if is_share else value}"
 
 
-def change(revision: Mapping[str, Any]) -> str:
+def change_reason(revision: Mapping[str, Any]) -> str:
     """Return what a revision was deployed for: the sender's reason, else its commit's subject."""
     return str(revision["reason"] or (revision.get("commit") or {}).get("subject") or "")
 
 
-def commit(revision: Mapping[str, Any]) -> str:
+def format_commit(revision: Mapping[str, Any]) -> str:
     """Return the commit of a revision's code, such as `a1b2c3d, 2 files`; empty if it is not known."""
-    found = revision.get("commit")
-    if not found:
+    commit_info = revision.get("commit")
+    if not commit_info:
         return ""
-    count = found["files"]
+    count = commit_info["files"]
     files = f", {count} {'file' if count == 1 else 'files'}" if count else ""
-    return str(found["id"])[:7] + (" with uncommitted changes" if found["edited"] else files)
+    return str(commit_info["id"])[:7] + (" with uncommitted changes" if commit_info["edited"] else files)
 
 
-def traffic(found: Mapping[str, Any], revision: Mapping[str, Any]) -> int:
+def traffic_percent(description: Mapping[str, Any], revision: Mapping[str, Any]) -> int:
     """Return which share of a function's traffic one of its revisions has, in percent."""
-    rollout = found["rollout"]
+    rollout = description["rollout"]
     newest = 100 if rollout is None else rollout["percent"] if rollout["ready_at"] else 0
-    if revision["revision"] == found["revision"]:
+    if revision["revision"] == description["revision"]:
         return int(newest)
     return int(100 - newest) if rollout and revision["revision"] == rollout["stable"] else 0
 
 
-def kind(event_type: str) -> str:
+def short_event_type(event_type: str) -> str:
     """Return an event type without the platform's prefix."""
-    for prefix in _TYPES:
+    for prefix in _TYPE_PREFIXES:
         event_type = event_type.removeprefix(prefix)
     return event_type
 
 
-def call_kind(event_type: str) -> str:
-    """Return the kind of a call's event; those that only carry a call are calls."""
-    said = kind(event_type)
-    return "invocation" if said.startswith("invoke.") or said == "parser.start" else said
+def invocation_kind(event_type: str) -> str:
+    """Return the kind of an invocation's event. Events that only carry one are "invocation"."""
+    event_kind = short_event_type(event_type)
+    return "invocation" if event_kind.startswith("invoke.") or event_kind == "parser.start" else event_kind
 
 
-_OTHERS: Final = {
+_ACTIONS_BY_KIND: Final = {
     "service.delete": "delete",
     "command.service.delete": "delete",
     "command.build.cancel": "cancel the build",
     "build.complete": "roll out the build",
     "command.function.promote": "change the traffic split",
 }
-"""What events want with a function, but for deployments, by their kind."""
+"""The action that each kind of event requests, except for deployments."""
 
 
-def intention(event_type: str, plan: Mapping[str, Any] | None, name: str = "") -> str:
-    """Return what the sender of an event wants, with a function's name if it is given.
+def describe_intent(event_type: str, plan: Mapping[str, Any] | None, name: str = "") -> str:
+    """Describe the action that an event requests, with the function's name if it is given.
 
     `plan` is None if it is not known.
     """
-    deed = _wish(kind(event_type), plan or {})
-    link = {"delete": "", "send": "for "}.get(deed.split()[0], "of ")
-    return f"{deed} {link}{name}" if name else deed
+    action = _requested_action(short_event_type(event_type), plan or {})
+    preposition = {"delete": "", "send": "for "}.get(action.split()[0], "of ")
+    return f"{action} {preposition}{name}" if name else action
 
 
-def _wish(said: str, plan: Mapping[str, Any]) -> str:
-    if said in _OTHERS:
-        return _OTHERS[said]
+def _requested_action(event_kind: str, plan: Mapping[str, Any]) -> str:
+    if event_kind in _ACTIONS_BY_KIND:
+        return _ACTIONS_BY_KIND[event_kind]
     if restored := (plan.get("reply") or {}).get("restored"):
         return f"roll back to revision {restored}"
     after = plan.get("revision_after")
     if after and after != plan.get("revision_before"):
         return f"deploy revision {after}"
-    return "change the settings" if plan.get("configuration") else f"send {said}"
+    return "change the settings" if plan.get("configuration") else f"send {event_kind}"
 
 
-def wanted(event_type: str) -> str:
-    """Return what the sender of a plan wants, where the plan is not read."""
-    said = kind(event_type)
-    if said == "command.function.rollback":
+def describe_pending_intent(event_type: str) -> str:
+    """Describe the action that a pending event requests, without reading its plan."""
+    event_kind = short_event_type(event_type)
+    if event_kind == "command.function.rollback":
         return "roll back to an earlier revision"
-    return intention(said, None, "it") if said in _OTHERS else "deploy a change"
+    return describe_intent(event_kind, None, "it") if event_kind in _ACTIONS_BY_KIND else "deploy a change"
 
 
 def differences(path: str, before: Any, after: Any) -> Iterator[tuple[str, Any, Any]]:
@@ -183,45 +185,50 @@ def differences(path: str, before: Any, after: Any) -> Iterator[tuple[str, Any, 
         yield path, before, after
 
 
-def deed(revisions: Sequence[Mapping[str, Any]], place: int) -> tuple[str, str]:
-    """Return who made a revision and what was done, as a sentence in two parts; the first may be empty.
+def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int) -> tuple[str, str]:
+    """Return who made a revision and what they did, as two parts of a sentence.
 
-    `revisions` are those of a description, newest first; `place` is the index of one of them.
+    The first part may be empty. `revisions` are those of a description, newest first.
     """
-    one, before = revisions[place], next(iter(revisions[place + 1 :]), None)
-    who, number = str(one.get("by") or ""), one["revision"]
-    if one["restored"] and str(one["event_id"]).startswith(_BY_ITSELF):
+    revision, previous = revisions[index], next(iter(revisions[index + 1 :]), None)
+    author, number = str(revision.get("by") or ""), revision["revision"]
+    if revision["restored"] and str(revision["event_id"]).startswith(_AUTOMATIC_ROLLBACK_PREFIX):
         return "", (
-            f"Automatically rolled back to revision {one['restored']} as revision {number}: the "
+            f"Automatically rolled back to revision {revision['restored']} as revision {number}: the "
             "previous revision failed"
         )
-    if one["restored"]:
-        as_new = f"to revision {one['restored']} as revision {number}"
-        return who, f"rolled back {as_new}" if who else f"Rolled back {as_new}"
-    if before and one["image_uri"] == before["image_uri"]:
+    if revision["restored"]:
+        as_new = f"to revision {revision['restored']} as revision {number}"
+        return author, f"rolled back {as_new}" if author else f"Rolled back {as_new}"
+    if previous and revision["image_uri"] == previous["image_uri"]:
         return (
-            who,
-            f"changed settings in revision {number}" if who else f"Settings changed in revision {number}",
+            author,
+            f"changed settings in revision {number}" if author else f"Settings changed in revision {number}",
         )
-    return who, f"deployed revision {number}" if who else f"Revision {number} was deployed"
+    return author, f"deployed revision {number}" if author else f"Revision {number} was deployed"
 
 
-def earlier(found: Mapping[str, Any]) -> int | None:
-    """Return the revision to go back to: the last that worked before, and ran something else; None: no such.
+def rollback_revision(description: Mapping[str, Any]) -> int | None:
+    """Return the last healthy revision that differs from the running one, or None.
 
-    While a new revision has a share of the traffic, it is the one with the rest.
+    During a canary, this is the stable revision.
     """
-    revisions, rollout = found["revisions"], found["rollout"]
+    revisions, rollout = description["revisions"], description["rollout"]
     if not revisions:
         return None
     if rollout and rollout["stable"] and (rollout["percent"] or 0) < 100:
         return int(rollout["stable"])
     running = revisions[0]
     original = running["restored"] or running["revision"]
-    for one in revisions[1:]:
-        same = all(one[name] == running[name] for name in ("image_uri", "handler", "configuration"))
-        if one["revision"] < original and one["ready_at"] and not one["failure"] and not same:
-            return int(one["restored"] or one["revision"])
+    for revision in revisions[1:]:
+        is_same = all(revision[name] == running[name] for name in ("image_uri", "handler", "configuration"))
+        if (
+            revision["revision"] < original
+            and revision["ready_at"]
+            and not revision["failure"]
+            and not is_same
+        ):
+            return int(revision["restored"] or revision["revision"])
     return None
 
 
@@ -234,28 +241,28 @@ _AWAITED: Final = {
 }
 
 
-def answer(by: str | None, result: Any, *, failed: bool = False) -> str:
-    """Return who has answered the question of a durable run, and what: `Vera responded no`."""
+def describe_callback_response(by: str | None, result: Any, *, failed: bool = False) -> str:
+    """Describe who completed a durable run's callback, and how: `Vera responded no`."""
     if isinstance(result, bool) and not failed:
         return f"{by or 'Someone'} responded {('yes' if result else 'no')}"
     return f"{by or 'Someone'} responded{(' with an error' if failed else '')}"
 
 
-def awaited(step: Mapping[str, Any]) -> str:
+def describe_wait(step: Mapping[str, Any]) -> str:
     """Return what a durable run waits for, by one of its steps: `a callback: approval`."""
     if step["type"] == "handler":
         times = "once" if step["attempts"] == 1 else f"{step['attempts']} times in a row"
         return f"its handler, which failed {times}"
-    what = _AWAITED.get(step["type"], step["type"])
-    return f"{what}: {step['name']}" if step["name"] else what
+    label = _AWAITED.get(step["type"], step["type"])
+    return f"{label}: {step['name']}" if step["name"] else label
 
 
-# Times as people say them: `26 min ago`, `on Wednesday, 12:00`, `5m`.
+# Human-readable times: `26 min ago`, `on Wednesday, 12:00`, `5m`.
 
 
-def when(moment: str, now: datetime.datetime) -> str:
-    """Return when an RFC 3339 time was, as people say it: `26 min ago`, `yesterday, 17:20`, `14 December`."""
-    then = datetime.datetime.fromisoformat(moment).astimezone(datetime.UTC)
+def format_past_time(timestamp: str, now: datetime.datetime) -> str:
+    """Format a past RFC 3339 time: `26 min ago`, `yesterday, 17:20`, `14 December`."""
+    then = datetime.datetime.fromisoformat(timestamp).astimezone(datetime.UTC)
     seconds = (now - then).total_seconds()
     if seconds < 60:
         return "just now"
@@ -272,9 +279,9 @@ def when(moment: str, now: datetime.datetime) -> str:
     return f"{then.day} {then:%B}" + ("" if then.year == now.year else f" {then.year}")
 
 
-def ahead(moment: str, now: datetime.datetime) -> str:
+def format_future_time(timestamp: str, now: datetime.datetime) -> str:
     """Return when an RFC 3339 time will be: `in 26 min`, `on Wednesday, 12:00`, `on 14 December`."""
-    then = datetime.datetime.fromisoformat(moment).astimezone(datetime.UTC)
+    then = datetime.datetime.fromisoformat(timestamp).astimezone(datetime.UTC)
     seconds = max(0, int((then - now).total_seconds()))
     if not seconds:
         return "shortly"
@@ -286,30 +293,30 @@ def ahead(moment: str, now: datetime.datetime) -> str:
     return f"on {then.day} {then:%B}" + ("" if then.year == now.year else f" {then.year}")
 
 
-def age(moment: str, now: datetime.datetime) -> str:
+def format_age(timestamp: str, now: datetime.datetime) -> str:
     """Return the age of an RFC 3339 time, such as `5m`."""
-    seconds = max(0, int((now - datetime.datetime.fromisoformat(moment)).total_seconds()))
+    seconds = max(0, int((now - datetime.datetime.fromisoformat(timestamp)).total_seconds()))
     for unit, size in (("d", 86400), ("h", 3600), ("m", 60)):
         if seconds >= 2 * size:
             return f"{seconds // size}{unit}"
     return f"{seconds}s"
 
 
-def seconds(value: float) -> str:
+def format_duration(value: float) -> str:
     """Return a duration, such as `3 ms`."""
     if value < 1:
         return f"{value * 1000:.{1 if 0 < value < 0.01 else 0}f} ms"
     return f"{value:.1f} s" if value < 100 else f"{value:.0f} s"
 
 
-# What a run is called.
+# Titles of runs.
 
-_NAMING: Final = ("order", "order_id", "orderId", "id")
+_TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")
 """Fields of an event's data that say what it is about."""
 
 
 def subject_of(run: Mapping[str, Any]) -> str:
-    """Return the subject of a run's event, unless that only names the function, as in calls."""
+    """Return the subject of a run's event, unless it only names the function."""
     subject = str(run["event"]["subject"] or "")
     return "" if subject.removeprefix(f"{run['third_party_id']}/") == run["parser_id"] else subject
 
@@ -318,21 +325,21 @@ def title_of(run: Mapping[str, Any], data: Any = None) -> str:
     """Return what a run is about: its event's subject, a name in its data, or the kind of event and time."""
     if subject := subject_of(run):
         return subject
-    for name in _NAMING if isinstance(data, Mapping) else ():
+    for name in _TITLE_FIELDS if isinstance(data, Mapping) else ():
         if type(value := data.get(name)) in (str, int) and value != "":
             noun = event_of(run) if name == "id" else "order"
             return str(value) if str(value).startswith(noun) else f"{noun} {value}"
-    began = datetime.datetime.fromisoformat(run["began_at"]).astimezone(datetime.UTC)
-    return f"{event_of(run)} at {began:%H:%M:%S} UTC"
+    started_at = datetime.datetime.fromisoformat(run["began_at"]).astimezone(datetime.UTC)
+    return f"{event_of(run)} at {started_at:%H:%M:%S} UTC"
 
 
 def event_of(run: Mapping[str, Any]) -> str:
-    """Return the kind of a run's event; those that only carry a call are calls."""
-    kind = call_kind(run["event"]["type"])
+    """Return the kind of a run's event for display."""
+    kind = invocation_kind(run["event"]["type"])
     return {"": "request", "job.start": "Job"}.get(kind, kind)
 
 
 def with_subject(run: Mapping[str, Any], letter: Mapping[str, Any] | None) -> dict[str, Any]:
-    """Return a run with the subject that its dead letter has: functions' logs tell none."""
+    """Return a run with the subject of its dead letter, because function logs have none."""
     subject = run["event"]["subject"] or ((letter or {}).get("call") or {}).get("subject")
     return {**run, "event": {**run["event"], "subject": subject}}

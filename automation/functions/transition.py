@@ -1,4 +1,4 @@
-"""One transition of a function: what is decided on, who asked for it, and whether it was asked before."""
+"""One state transition of a function: its input, its author, and duplicate detection."""
 
 import datetime
 from collections.abc import Iterable
@@ -22,178 +22,192 @@ from automation.events.model import (
 from automation.functions import access, setting_layers
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
 from automation.functions.state import (
-    GIVEN_UP,
+    ABORTED_STATUSES,
     ApplyStack,
     Author,
     Command,
+    EventDigests,
+    EventInput,
     FunctionState,
-    Handled,
-    Known,
+    HandledEvent,
+    Input,
     Phase,
     RemoveContexts,
-    Requested,
     RolloutObserved,
-    Stimulus,
     TrialEnded,
 )
 from components import naming
 
-# Who asked for a deployment, and why; it may be rolled out only once its image is built.
+# Who requested a deployment, and why. It may be rolled out only after its image is built.
 
-REASON_CHARACTERS: Final = 256
-"""Characters of a sender's reason that are recorded."""
+MAX_REASON_CHARACTERS: Final = 256
+"""Maximum recorded length of a sender's reason."""
 
 
-def with_author(before: FunctionState, state: FunctionState, request: Requested | None) -> FunctionState:
-    """Return the state with the author of the deployment or build that a request, or a trial, has led to."""
-    authors: dict[int | str, Author] = {one.revision or one.build_id: one for one in before.authors}
+def with_author(before: FunctionState, state: FunctionState, request: EventInput | None) -> FunctionState:
+    """Return the state with the author of the deployment or build that a request or replay test caused."""
+    authors: dict[int | str, Author] = {
+        author.revision or author.build_id: author for author in before.authors
+    }
     build, deployment = state.build, state.deployment
-    known = before.build.build_id if before.build else ""
-    if request and build and build.build_id != known:
-        authors[build.build_id] = _author(request, authors.get(known), build_id=build.build_id)
+    previous_build_id = before.build.build_id if before.build else ""
+    if request and build and build.build_id != previous_build_id:
+        authors[build.build_id] = _author(request, authors.get(previous_build_id), build_id=build.build_id)
     if deployment and (before.deployment is None or deployment.number != before.deployment.number):
-        asked = authors.pop(deployment.build_id, None)
+        requester = authors.pop(deployment.build_id, None)
         if state.trial and state.trial.revision == deployment.number:
             approver = _author(request).approver if request else ""
-            asked = state.trial.author and replace(
+            requester = state.trial.author and replace(
                 state.trial.author, approver=approver or state.trial.author.approver
             )
         elif request:
-            asked = asked if isinstance(request.event, BuildComplete) else _author(request)
-        if asked:
-            authors[deployment.number] = replace(asked, revision=deployment.number)
-    kept: set[int | str] = {one.number for one in state.previous}
-    kept |= {deployment.number} if deployment else set()
-    kept |= {build.build_id} if build else set()
-    found = tuple(one for key, one in authors.items() if key in kept and (one.name or one.commit))
-    return state if found == state.authors else replace(state, authors=found)
+            requester = requester if isinstance(request.event, BuildComplete) else _author(request)
+        if requester:
+            authors[deployment.number] = replace(requester, revision=deployment.number)
+    live_keys: set[int | str] = {earlier.number for earlier in state.previous}
+    live_keys |= {deployment.number} if deployment else set()
+    live_keys |= {build.build_id} if build else set()
+    retained = tuple(
+        author for key, author in authors.items() if key in live_keys and (author.name or author.commit)
+    )
+    return state if retained == state.authors else replace(state, authors=retained)
 
 
-def author_of(state: FunctionState, request: Requested) -> Author | None:
-    """Return who wants the deployment that a request leads to."""
+def author_of(state: FunctionState, request: EventInput) -> Author | None:
+    """Return who requested the deployment that a request leads to."""
     if not isinstance(request.event, BuildComplete):
         return _author(request)
-    return next((one for one in state.authors if state.build and one.build_id == state.build.build_id), None)
+    return next(
+        (author for author in state.authors if state.build and author.build_id == state.build.build_id), None
+    )
 
 
-def _author(request: Requested, before: Author | None = None, build_id: str = "") -> Author:
+def _author(request: EventInput, before: Author | None = None, build_id: str = "") -> Author:
     """Return the author of a request; one that repeats a build has the commit of the build before."""
     event = request.event
     sender = event.meta.sender.name if event.meta.sender else ""
-    repeats = isinstance(event, BuildStart) and event.retry
+    is_retry = isinstance(event, BuildStart) and event.retry
     commit: Commit | None = event.commit if isinstance(event, FunctionDeploy) else None
     return Author(
         build_id=build_id,
         name=request.parked_by or sender,
         approver=sender if request.parked_by else "",
-        commit=before.commit if repeats and before else commit,
+        commit=before.commit if is_retry and before else commit,
     )
 
 
-# Repetition of events: for how long a function knows them, and how they are answered.
+# Duplicate events: how long a function recognizes them, and how it replies.
 
-REMEMBERED: Final = 32
-"""Events that a function remembers with their replies."""
+MAX_HANDLED: Final = 32
+"""Number of events that a function stores with their replies."""
 
-KNOWN: Final = 1000
-"""Further events that a function recognises, without their replies.
+MAX_DIGESTS: Final = 1000
+"""Number of further events that a function recognizes by digest, without their replies.
 
-A batch has up to 100. The Broker delivers an event again for a minute, in which a third party may send 600 at
-the default rate.
+A batch has up to 100. The Broker redelivers an event for a minute, in which a tenant may send 600 at the
+default rate.
 """
 
-REMEMBERED_FOR: Final = datetime.timedelta(hours=24)
-"""Time for which an event is recognised; later, an event with its id is a new one."""
+DEDUPLICATION_WINDOW: Final = datetime.timedelta(hours=24)
+"""How long an event is recognized. After that, an event with its ID counts as new."""
 
-KNOWN_SECONDS: Final = 60.0
-"""Seconds for which an event that was found to be a repetition is known as one, without reading the record.
+DUPLICATE_CACHE_SECONDS: Final = 60.0
+"""How long a detected duplicate is cached, so that further ones do not read the record.
 
-Senders repeat a whole batch until its last event is answered, and each repetition costs as much as an update.
+Senders retry a whole batch until its last event gets a reply, and each duplicate costs as much as an update.
 """
 
 SUPERSEDED: Final = "superseded"
-_BUILDS: Final = frozenset({STARTED, "queued"})
+_STARTS_BUILD: Final = frozenset({STARTED, "queued"})
 """Statuses of replies that start a build."""
-_GIVING_UP: Final = _BUILDS | {"cancelled"}
+_MAY_ABORT_BUILD: Final = _STARTS_BUILD | {"cancelled"}
 """Statuses of replies that may end an earlier build."""
 
 
-def answered(state: FunctionState, new: Iterable[Handled], now: datetime.datetime) -> FunctionState:
+def record_handled(
+    state: FunctionState, new: Iterable[HandledEvent], now: datetime.datetime
+) -> FunctionState:
     """Return the state with these events handled, and without those older than 24 hours."""
-    handled = [seen for seen in (*state.handled, *new) if now - seen.at < REMEMBERED_FOR]
-    known = {one.hour: one for one in state.known if now - one.hour < REMEMBERED_FOR}
-    hours = {hour: one.digests.split() for hour, one in known.items()}
-    for seen in handled[:-REMEMBERED]:
-        hour = seen.at.replace(minute=0, second=0, microsecond=0)
-        hours.setdefault(hour, []).append(Known.digest(seen.source, seen.id))
-    excess = sum(map(len, hours.values())) - KNOWN
-    after = []
+    handled = [event for event in (*state.handled, *new) if now - event.at < DEDUPLICATION_WINDOW]
+    by_hour = {entry.hour: entry for entry in state.known if now - entry.hour < DEDUPLICATION_WINDOW}
+    hours = {hour: entry.digests.split() for hour, entry in by_hour.items()}
+    for event in handled[:-MAX_HANDLED]:
+        hour = event.at.replace(minute=0, second=0, microsecond=0)
+        hours.setdefault(hour, []).append(EventDigests.digest(event.source, event.id))
+    excess = sum(map(len, hours.values())) - MAX_DIGESTS
+    remaining = []
     for hour, digests in hours.items():
-        kept = digests[max(0, excess) :]
+        retained = digests[max(0, excess) :]
         excess -= len(digests)
-        if kept:
-            after.append(replace(known.get(hour) or Known(hour=hour, digests=""), digests=" ".join(kept)))
-    return replace(state, handled=tuple(handled[-REMEMBERED:]), known=tuple(after))
+        if retained:
+            remaining.append(
+                replace(by_hour.get(hour) or EventDigests(hour=hour, digests=""), digests=" ".join(retained))
+            )
+    return replace(state, handled=tuple(handled[-MAX_HANDLED:]), known=tuple(remaining))
 
 
-def repeated(state: FunctionState, meta: EventMeta) -> Decision:
-    """Answer an event that was handled before with the fields of the first reply, if these are still kept.
+def handle_duplicate(state: FunctionState, meta: EventMeta) -> Decision:
+    """Reply to a duplicate event with the fields of the first reply, if they are still stored.
 
     The recorded state is applied again, and the context of the build that the event ended is removed again.
-    That completes the work if the process ended, or a deletion failed, after the state was recorded.
+    That completes the work if the process crashed, or a deletion failed, after the state was recorded.
     """
     message = f"event {meta.id} was already processed; nothing was changed"
     reply = Reply(status="skipped", message=message, decided=False, repeated=True)
-    if (seen := state.find(meta)) is None:
+    if (handled := state.find_handled(meta)) is None:
         return Decision(state, (reply_command(meta, reply),))
-    message = f"event {meta.id} was already processed at {seen.at.isoformat()} with status {seen.status}"
-    reply = replace(reply, message=message, fields=dict(seen.fields))
+    message = (
+        f"event {meta.id} was already processed at {handled.at.isoformat()} with status {handled.status}"
+    )
+    reply = replace(reply, message=message, fields=dict(handled.fields))
     apply = ApplyStack(message=f"{meta.type} {meta.id}: duplicate")
-    return Decision(state, (apply, *_given_up(state, seen), reply_command(meta, reply)))
+    return Decision(state, (apply, *_context_cleanup(state, handled), reply_command(meta, reply)))
 
 
-def _given_up(state: FunctionState, seen: Handled) -> tuple[RemoveContexts, ...]:
+def _context_cleanup(state: FunctionState, handled: HandledEvent) -> tuple[RemoveContexts, ...]:
     """Return the command that removes the context of the build that an event ended, unless it is used.
 
     For an event that deleted the function, all contexts are removed.
     """
-    if seen.status == DELETED and state.phase is Phase.DELETED:
+    if handled.status == DELETED and state.phase is Phase.DELETED:
         return (RemoveContexts(),)
-    earlier = [one for one in state.handled[: state.handled.index(seen)] if one.status != SUPERSEDED]
-    if seen.status not in _GIVING_UP or not earlier or earlier[-1].status not in _BUILDS:
+    earlier = [event for event in state.handled[: state.handled.index(handled)] if event.status != SUPERSEDED]
+    if handled.status not in _MAY_ABORT_BUILD or not earlier or earlier[-1].status not in _STARTS_BUILD:
         return ()
     function, build = state.function, state.build
-    given_up = str(earlier[-1].fields["content_hash"])
-    key = naming.context_key(function.third_party_id, function.parser_id, given_up)
+    aborted_hash = str(earlier[-1].fields["content_hash"])
+    key = naming.context_key(function.third_party_id, function.parser_id, aborted_hash)
     needed = build is not None and build.context_key == key and (build.is_live or build.is_inline)
     return () if needed else (RemoveContexts(key=key),)
 
 
-# One transition: a function's state, a stimulus and the time.
+# One transition: a function's state, an input and the time.
 
 _Event = TypeVar("_Event", bound=FunctionEvent)
 
 
 class InvalidTransition(PlatformError):
-    """A stimulus that is not possible in this state: a defect. `details` lists the last events."""
+    """An input that is not possible in this state, which is a bug. `details` lists the last events."""
 
-    def __init__(self, state: FunctionState, stimulus: Stimulus) -> None:
-        recent = tuple(f"{seen.at.isoformat()} {seen.type} -> {seen.status}" for seen in state.handled[-5:])
-        message = f"{state.function} is {state.phase}: {kind(stimulus).__name__} is not valid in this phase"
+    def __init__(self, state: FunctionState, machine_input: Input) -> None:
+        recent = tuple(
+            f"{handled.at.isoformat()} {handled.type} -> {handled.status}" for handled in state.handled[-5:]
+        )
+        message = f"{state.function} is {state.phase}: {input_type(machine_input).__name__} is not valid in this phase"
         super().__init__(message, details=recent)
 
 
-def kind(stimulus: Stimulus) -> type:
-    """Return the event's class, or the class of an internal stimulus."""
-    return type(stimulus.event) if isinstance(stimulus, Requested) else type(stimulus)
+def input_type(machine_input: Input) -> type:
+    """Return the event's class, or the class of an observation."""
+    return type(machine_input.event) if isinstance(machine_input, EventInput) else type(machine_input)
 
 
 @dataclass(frozen=True)
 class Transition:
-    """A function's state, a stimulus and the time of the decision."""
+    """A function's state, an input, and the time of the decision."""
 
     state: FunctionState
-    stimulus: Stimulus
+    stimulus: Input
     now: datetime.datetime
 
     @property
@@ -209,9 +223,9 @@ class Transition:
         return self.request.event.meta
 
     @property
-    def request(self) -> Requested:
+    def request(self) -> EventInput:
         """The event and its context: queue, policies and superseded events."""
-        assert isinstance(self.stimulus, Requested)
+        assert isinstance(self.stimulus, EventInput)
         return self.stimulus
 
     @property
@@ -232,12 +246,12 @@ class Transition:
             return f"rollout-of-{self.stimulus.number}"
         if isinstance(self.stimulus, TrialEnded):
             return f"trial-{self.stimulus.id}"
-        return self.meta.id if isinstance(self.stimulus, Requested) else "drift"
+        return self.meta.id if isinstance(self.stimulus, EventInput) else "drift"
 
     @property
     def policy(self) -> RolloutPolicy:
         """The environment's rollout policy."""
-        if isinstance(self.stimulus, Requested | TrialEnded):
+        if isinstance(self.stimulus, EventInput | TrialEnded):
             return self.stimulus.policy
         return self.state.rollout.policy if self.state.rollout else RolloutPolicy()
 
@@ -250,16 +264,18 @@ class Transition:
     @property
     def awaited(self) -> frozenset[int]:
         """Revisions that durable runs need; all durable ones if that is not known."""
-        if isinstance(self.stimulus, Requested):
+        if isinstance(self.stimulus, EventInput):
             return self.stimulus.awaited
-        return frozenset(one.number for one in self.state.previous if one.configuration.durable)
+        return frozenset(
+            deployment.number for deployment in self.state.previous if deployment.configuration.durable
+        )
 
     @property
     def outdated(self) -> bool:
         """Whether a later event has already decided."""
         return self.state.desired_at is not None and self.time < self.state.desired_at
 
-    def commit(self, state: FunctionState, answer: Reply, *first: Command) -> Decision:
+    def commit(self, state: FunctionState, reply: Reply, *earlier_commands: Command) -> Decision:
         """Return the state with the reply recorded, and the commands that apply it and send the reply.
 
         The context of a build that ends by this is removed.
@@ -271,29 +287,31 @@ class Transition:
         decides = deploys or isinstance(event, BuildRequest | FunctionRollback)
         if decides and trial and trial.is_open and trial is self.state.trial:
             state = replace(state, trial=replace(trial, is_dropped=True))
-            answer = answer.with_notes(
-                [f"the change that was waiting in replay test {trial.id} was discarded"]
-            )
+            reply = reply.with_notes([f"the change that was waiting in replay test {trial.id} was discarded"])
         if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
             state = replace(state, jobs=event.jobs)
         handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]
-        handled.append(replace(self._handled(meta, answer.status), fields=answer.fields, reason=reason))
-        recorded = answered(state, handled, self.now)
-        because = f" ({reason})" if reason else ""
-        apply = ApplyStack(message=f"{meta.type} {meta.id}: {answer.status}{because}")
-        answer = answer.with_notes(setting_layers.notes(self.state, event))
-        return Decision(recorded, (*first, apply, *self._leftovers(state), reply_command(meta, answer)))
+        handled.append(replace(self._handled(meta, reply.status), fields=reply.fields, reason=reason))
+        recorded = record_handled(state, handled, self.now)
+        suffix = f" ({reason})" if reason else ""
+        apply = ApplyStack(message=f"{meta.type} {meta.id}: {reply.status}{suffix}")
+        reply = reply.with_notes(setting_layers.notes(self.state, event))
+        return Decision(
+            recorded, (*earlier_commands, apply, *self._cleanup_commands(state), reply_command(meta, reply))
+        )
 
     @property
     def reason(self) -> str:
         """The sender's reason, on one line of at most 256 characters."""
         event = self.request.event
-        return "" if isinstance(event, BuildComplete) else " ".join(event.reason.split())[:REASON_CHARACTERS]
+        return (
+            "" if isinstance(event, BuildComplete) else " ".join(event.reason.split())[:MAX_REASON_CHARACTERS]
+        )
 
-    def _handled(self, meta: EventMeta, status: str) -> Handled:
-        return Handled(source=meta.source, id=meta.id, type=meta.type, at=self.now, status=status)
+    def _handled(self, meta: EventMeta, status: str) -> HandledEvent:
+        return HandledEvent(source=meta.source, id=meta.id, type=meta.type, at=self.now, status=status)
 
-    def _leftovers(self, state: FunctionState) -> tuple[Command, ...]:
+    def _cleanup_commands(self, state: FunctionState) -> tuple[Command, ...]:
         """Return the command that removes the context of a build that has just ended.
 
         It follows the update: until the state is recorded, the context may still be needed.
@@ -301,6 +319,8 @@ class Transition:
         before, after = self.state.build, state.build
         if before is None or not before.is_live or after is None:
             return ()
-        if after.context_key == before.context_key and (after.is_inline or after.status not in GIVEN_UP):
+        if after.context_key == before.context_key and (
+            after.is_inline or after.status not in ABORTED_STATUSES
+        ):
             return ()  # its Job needs it, or a retry
         return (RemoveContexts(key=before.context_key),)

@@ -1,1 +1,1 @@
-"""Lines of functions' logs: read from pods, and kept for some days after the pods are gone."""
+"""Function logs, which are read from pods and retained for some days after the pods are gone."""

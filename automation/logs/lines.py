@@ -1,4 +1,4 @@
-"""Lines of functions' logs: what each says to people, and the call that it belongs to. Pure."""
+"""Parses function log lines for display, and assigns them to invocations. Pure."""
 
 import contextlib
 import datetime
@@ -13,17 +13,17 @@ from typing import Any, Final, NamedTuple
 from automation import untrusted_json
 from automation.functions import texts
 
-# What a line says to people, for terminal, console and runs alike.
+# Formats a line for the CLI, the console and runs.
 
 _HANDLED: Final = "the event was handled"
 _NOT_HANDLED: Final = "the event was not handled"
-"""A runtime's last line for a call has one of these."""
+"""A runtime's last line for an invocation has one of these messages."""
 RECORD_START: Final = '{"timestamp":'
 """How all lines of the runtimes begin."""
-QUIET: Final = ("", "debug", "info")
+NON_ERROR_LEVELS: Final = ("", "debug", "info")
 """Levels that report no error."""
-_SHOWN_APART: Final = frozenset({"timestamp", "level", "message", "stack"})
-_OF_RUNTIMES: Final = frozenset(
+_STANDARD_FIELDS: Final = frozenset({"timestamp", "level", "message", "stack"})
+_RUNTIME_FIELDS: Final = frozenset(
     {
         "logger",
         "service",
@@ -37,8 +37,8 @@ _OF_RUNTIMES: Final = frozenset(
         "trace_flags",
     }
 )
-"""What the runtimes add to each line; with other loggers, such as winston, these names are its own."""
-_PLAIN: Final = re.compile(r"[^\s\"=]+")
+"""Fields that the runtimes add to each line. With other loggers, such as winston, they are user fields."""
+_UNQUOTED_VALUE: Final = re.compile(r"[^\s\"=]+")
 _UUID: Final = re.compile(r"([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _NAME_CHARACTERS: Final = 60
 _PATH_CHARACTERS: Final = 200
@@ -54,20 +54,20 @@ class Message:
     """The message with its fields: `charging order=17 shop="north gate"`."""
     stack: str = ""
     is_routine: bool = False
-    """Whether it only says that the runtime does its work."""
+    """Whether it is a routine message of the runtime."""
     failed_event: tuple[str, str] | None = None
-    """Source and id of the event whose failed call it ends."""
+    """Source and ID of the event whose failed invocation it ends."""
 
     @property
     def is_error(self) -> bool:
         """Whether it reports an error."""
-        return self.level not in QUIET
+        return self.level not in NON_ERROR_LEVELS
 
 
-def parts_of(raw: str) -> tuple[str, Mapping[str, Any] | None]:
-    """Return what was printed in a line, and the JSON object after that; None: it has none.
+def split_line(raw: str) -> tuple[str, Mapping[str, Any] | None]:
+    """Split a line into its printed text and the JSON object that follows, or None.
 
-    Code that prints without a line end, as progress bars do, has the runtime's next line follow in the same.
+    If code prints without a newline, as progress bars do, the runtime's next record follows on the same line.
     """
     for start in dict.fromkeys((0, raw.rfind(RECORD_START))):
         if start >= 0 and raw.startswith("{", start):
@@ -76,57 +76,59 @@ def parts_of(raw: str) -> tuple[str, Mapping[str, Any] | None]:
     return raw, None
 
 
-def read(raw: str) -> Message:
-    """Return what a line says. Text that is not a logger's JSON is kept unchanged."""
-    printed, told = parts_of(raw)
-    if told is None or not {"level", "message"} <= told.keys():
+def parse_message(raw: str) -> Message:
+    """Parse a line for display. Text that is not a logger's JSON is not changed."""
+    printed, record = split_line(raw)
+    if record is None or not {"level", "message"} <= record.keys():
         return Message(text=raw)
-    level, message = str(told["level"]), told["message"]
-    event: Any = told.get("cloudevent")
-    ends_call = isinstance(event, dict) and message in (_HANDLED, _NOT_HANDLED)
-    failed = ends_call and message == _NOT_HANDLED
-    said = [_call(told)] if ends_call else [str(message), *_fields(told)]
+    level, message = str(record["level"]), record["message"]
+    event: Any = record.get("cloudevent")
+    ends_invocation = isinstance(event, dict) and message in (_HANDLED, _NOT_HANDLED)
+    failed = ends_invocation and message == _NOT_HANDLED
+    words = [_describe_invocation(record)] if ends_invocation else [str(message), *_format_fields(record)]
     return Message(
         level=level,
-        text=" ".join((printed, *said)).strip(),
-        stack=str(told.get("stack") or "").rstrip(),
-        is_routine=level in QUIET and told.get("logger") == "wrapper" and not printed,
+        text=" ".join((printed, *words)).strip(),
+        stack=str(record.get("stack") or "").rstrip(),
+        is_routine=level in NON_ERROR_LEVELS and record.get("logger") == "wrapper" and not printed,
         failed_event=(str(event.get("source", "")), str(event.get("id", ""))) if failed else None,
     )
 
 
-def request_of(told: Mapping[str, Any]) -> str:
-    """Return method and path in the last line of a request of the web; empty for other calls."""
-    http = told.get("http")
+def request_of(record: Mapping[str, Any]) -> str:
+    """Return the method and path from an HTTP request's last line. Empty for other invocations."""
+    http = record.get("http")
     return f"{http.get('method')} {http.get('path')}"[:_PATH_CHARACTERS] if isinstance(http, dict) else ""
 
 
-def _call(told: Mapping[str, Any]) -> str:
-    """Return a call in one line: `order.paid 17 was handled in 3 ms`."""
-    event, call = told["cloudevent"], told.get("invocation")
+def _describe_invocation(record: Mapping[str, Any]) -> str:
+    """Describe an invocation in one line, such as `order.paid 17 succeeded in 3 ms`."""
+    event, invocation = record["cloudevent"], record.get("invocation")
     name = str(event.get("subject") or event.get("id") or "")
-    if name == f"{told.get('third_party_id')}/{told.get('parser_id')}":  # as calls have it
+    if (
+        name == f"{record.get('third_party_id')}/{record.get('parser_id')}"
+    ):  # the subject of a direct invocation
         name = str(event.get("id") or "")
     name = _UUID.sub(r"\1", name)[:_NAME_CHARACTERS]
-    what = f"{texts.call_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
-    ms: Any = call.get("duration_ms") if isinstance(call, dict) else None
-    took = texts.seconds(ms / 1000) if _is_duration(ms) else ""
-    done = "succeeded"
-    if request := request_of(told):
-        what, done = request, f"returned {told['http'].get('status')}"
-    if told["message"] == _HANDLED:
-        return f"{what} {done}" + (f" in {took}" if took else "")
-    error = str(told.get("error") or "").partition("\n")[0]
-    return f"{what} failed" + (f" after {took}" if took else "") + (f": {error}" if error else "")
+    subject = f"{texts.invocation_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
+    ms: Any = invocation.get("duration_ms") if isinstance(invocation, dict) else None
+    duration = texts.format_duration(ms / 1000) if _is_duration(ms) else ""
+    outcome = "succeeded"
+    if request := request_of(record):
+        subject, outcome = request, f"returned {record['http'].get('status')}"
+    if record["message"] == _HANDLED:
+        return f"{subject} {outcome}" + (f" in {duration}" if duration else "")
+    error = str(record.get("error") or "").partition("\n")[0]
+    return f"{subject} failed" + (f" after {duration}" if duration else "") + (f": {error}" if error else "")
 
 
-def _fields(told: Mapping[str, Any]) -> Iterator[str]:
+def _format_fields(record: Mapping[str, Any]) -> Iterator[str]:
     """Yield a line's fields; an error is left out if the line's stack has it."""
-    hidden = _SHOWN_APART | _OF_RUNTIMES if "parser_id" in told else _SHOWN_APART
-    for name, value in told.items():
-        if name in hidden or (name == "error" and str(value) in str(told.get("stack"))):
+    hidden = _STANDARD_FIELDS | _RUNTIME_FIELDS if "parser_id" in record else _STANDARD_FIELDS
+    for name, value in record.items():
+        if name in hidden or (name == "error" and str(value) in str(record.get("stack"))):
             continue
-        plain = isinstance(value, str) and _PLAIN.fullmatch(value)
+        plain = isinstance(value, str) and _UNQUOTED_VALUE.fullmatch(value)
         yield f"{name}={value if plain else json.dumps(value, ensure_ascii=False)}"
 
 
@@ -145,148 +147,154 @@ class PodLine(NamedTuple):
     text: str
 
 
-# Finds the lines of single calls in the log of a pod.
+# Finds the lines of individual invocations in a pod's log.
 #
-# The runtimes write lines with the ids of their call, and end each call with one. What a handler prints has
-# no ids: it belongs to a call if it was written meanwhile.
+# The runtimes write lines with their invocation's IDs, and end each invocation with such a line. What a
+# handler prints has no IDs, so it belongs to the invocations that were running at the time.
 
 MAX_LINES: Final = 100
-"""Lines of one call: its last ones."""
+"""Maximum number of lines per invocation. The last ones are kept."""
 
 HANDLED: Final = '"the event was handled"'
 NOT_HANDLED: Final = '"the event was not handled"'
-"""What the lines have by which the runtimes end calls."""
+"""Substrings of the lines with which the runtimes end invocations."""
 
-_LONGEST: Final = 10**9
-"""Milliseconds that no call takes."""
+_MAX_DURATION_MS: Final = 10**9
 _YEARS: Final = range(1971, 2200)
-"""Of times that can be reckoned with, and that keys of lists can hold."""
-_AHEAD: Final = datetime.timedelta(minutes=1)
+"""The years that date arithmetic and index keys support."""
+_MAX_CLOCK_SKEW: Final = datetime.timedelta(minutes=1)
 """How much later than a line's own time the time in its JSON may be."""
-_RECENT: Final = 1000
-"""Lines of a pod that are looked through for those of a call."""
-_LATE: Final = datetime.timedelta(milliseconds=50)
-"""How much later than its time a runtime may write the line of a call that went well."""
+_MAX_RECENT_LINES: Final = 1000
+"""Number of a pod's recent lines that are searched for an invocation's lines."""
+_WRITE_DELAY: Final = datetime.timedelta(milliseconds=50)
+"""How long after its timestamp a runtime may write the line of a successful invocation."""
 
 
 class _RecentLine:
-    """A line that is parsed at most once, however many calls overlap it."""
+    """A line that is parsed at most once, however many invocations overlap it."""
 
     def __init__(self, line: PodLine) -> None:
         self.line = line
 
     @cached_property
     def origin(self) -> tuple[datetime.datetime, object]:
-        """Its time, and the id of its call; None if it names no call."""
-        record = told_in(self.line.text)
-        return moment_of(self.line, record), _call_in(record).get("id")
+        """Its time, and the ID of its invocation or None."""
+        record = json_record(self.line.text)
+        return timestamp_of(self.line, record), _invocation_fields(record).get("id")
 
 
 class RecentLines:
-    """The latest lines of one pod, to which each further one is added."""
+    """The latest lines of one pod."""
 
     def __init__(self) -> None:
-        self._lines: deque[_RecentLine] = deque(maxlen=_RECENT)
+        self._lines: deque[_RecentLine] = deque(maxlen=_MAX_RECENT_LINES)
 
     def append(self, line: PodLine) -> None:
         """Add a line."""
         self._lines.append(_RecentLine(line))
 
-    def of_call(self, end: PodLine, said: Mapping[str, Any], most: int = MAX_LINES) -> list[PodLine]:
-        """Return the last lines, in their order, of the call that ends now with a line that says this."""
-        call, took = str(_call_in(said).get("id", "")), _call_in(said).get("duration_ms") or 0
-        earliest = moment_of(end, said) - datetime.timedelta(milliseconds=took) - _LATE
-        found = list[PodLine]()
+    def of_invocation(
+        self, end: PodLine, record: Mapping[str, Any], max_lines: int = MAX_LINES
+    ) -> list[PodLine]:
+        """Return the last lines, in order, of the invocation that the line `end` finishes."""
+        invocation_id, duration_ms = (
+            str(_invocation_fields(record).get("id", "")),
+            _invocation_fields(record).get("duration_ms") or 0,
+        )
+        earliest = timestamp_of(end, record) - datetime.timedelta(milliseconds=duration_ms) - _WRITE_DELAY
+        lines = list[PodLine]()
         for recent in reversed(self._lines):
-            moment, owner = recent.origin
-            if moment < earliest or len(found) == most:
+            logged_at, owner = recent.origin
+            if logged_at < earliest or len(lines) == max_lines:
                 break
-            if owner is None or owner == call:
-                found.append(recent.line)
-        return found[::-1]
+            if owner is None or owner == invocation_id:
+                lines.append(recent.line)
+        return lines[::-1]
 
 
 class EventLines:
-    """The lines of one pod that belong to calls for one event, each call's once it has ended."""
+    """Collects one pod's lines for the invocations of one event."""
 
     def __init__(self, source: str, id: str) -> None:
         self._event = source, id
         self._recent = RecentLines()
 
     def feed(self, line: PodLine) -> list[PodLine]:
-        """Add the next line; return those of the call that ends with it, if it is one for the event."""
-        told, found = last_of_call(line), list[PodLine]()
-        if told and (told["cloudevent"].get("source"), told["cloudevent"].get("id")) == self._event:
-            found = [*self._recent.of_call(line, told, _RECENT), line]
+        """Add the next line. If it ends an invocation of the event, return that invocation's lines."""
+        record, lines = invocation_end_record(line), list[PodLine]()
+        if record and (record["cloudevent"].get("source"), record["cloudevent"].get("id")) == self._event:
+            lines = [*self._recent.of_invocation(line, record, _MAX_RECENT_LINES), line]
         self._recent.append(line)
-        return found
+        return lines
 
 
 def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLine]:
-    """Return the lines that name a correlation id, and those of calls that have it.
+    """Return the lines that name a correlation ID, and those of the invocations that have it.
 
-    Lines of each pod are given in their order, and all are returned in theirs.
+    Each pod's lines must be given in order. The result is sorted by time.
     """
-    named = re.compile(rf"(?<![\w-]){re.escape(correlation_id)}(?![\w-])")
+    pattern = re.compile(rf"(?<![\w-]){re.escape(correlation_id)}(?![\w-])")
     pods = defaultdict[str, RecentLines](RecentLines)
-    found = dict[PodLine, None]()
+    matches = dict[PodLine, None]()
     for line in lines:
         recent = pods[line.pod]
-        if named.search(line.text):
-            told = told_in(line.text)
-            if _is_duration(_call_in(told).get("duration_ms")):
-                found |= dict.fromkeys(recent.of_call(line, told))
-            found[line] = None
+        if pattern.search(line.text):
+            record = json_record(line.text)
+            if _is_duration(_invocation_fields(record).get("duration_ms")):
+                matches |= dict.fromkeys(recent.of_invocation(line, record))
+            matches[line] = None
         recent.append(line)
-    return sorted(found, key=lambda line: (line.at, line.pod))
+    return sorted(matches, key=lambda line: (line.at, line.pod))
 
 
-def told_in(text: str) -> Mapping[str, Any]:
+def json_record(text: str) -> Mapping[str, Any]:
     """Return a line's JSON object; empty for other lines."""
-    return parts_of(text)[1] or {}
+    return split_line(text)[1] or {}
 
 
-def last_of_call(line: PodLine) -> Mapping[str, Any] | None:
-    """Return what a line says if a runtime ends a call with it; functions may write lines that look so."""
+def invocation_end_record(line: PodLine) -> Mapping[str, Any] | None:
+    """Return a line's record if it ends an invocation. Functions can forge such lines."""
     if NOT_HANDLED not in line.text and HANDLED not in line.text:
         return None
-    told = told_in(line.text)
-    took = _call_in(told).get("duration_ms") or 0
-    parts = (told.get("cloudevent"), told.get("invocation") or {})
-    is_runtimes = told.get("logger") == "wrapper" and all(isinstance(part, dict) for part in parts)
-    return told if is_runtimes and _is_duration(took) else None
+    record = json_record(line.text)
+    duration_ms = _invocation_fields(record).get("duration_ms") or 0
+    sections = (record.get("cloudevent"), record.get("invocation") or {})
+    is_from_runtime = record.get("logger") == "wrapper" and all(
+        isinstance(section, dict) for section in sections
+    )
+    return record if is_from_runtime and _is_duration(duration_ms) else None
 
 
 def _is_duration(value: object) -> bool:
-    return isinstance(value, int | float) and 0 <= value < _LONGEST
+    return isinstance(value, int | float) and 0 <= value < _MAX_DURATION_MS
 
 
-def _call_in(told: Mapping[str, Any]) -> Mapping[str, Any]:
-    call = told.get("invocation")
-    return call if isinstance(call, dict) else {}
+def _invocation_fields(record: Mapping[str, Any]) -> Mapping[str, Any]:
+    invocation = record.get("invocation")
+    return invocation if isinstance(invocation, dict) else {}
 
 
-def moment_of(line: PodLine, told: Mapping[str, Any]) -> datetime.datetime:
-    """Return the time in a line's JSON if it can be one, else that of the line.
+def timestamp_of(line: PodLine, record: Mapping[str, Any]) -> datetime.datetime:
+    """Return the time in a line's JSON if it is plausible, or else the line's own time.
 
     A time in the future would keep a run at the top of the lists that all tenants share.
     """
     written = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
     with contextlib.suppress(KeyError, ValueError, TypeError):
-        found = datetime.datetime.fromisoformat(told["timestamp"])
-        if found.tzinfo and found.year in _YEARS and found <= written + _AHEAD:
-            return found
+        parsed = datetime.datetime.fromisoformat(record["timestamp"])
+        if parsed.tzinfo and parsed.year in _YEARS and parsed <= written + _MAX_CLOCK_SKEW:
+            return parsed
     return written
 
 
-# Finds in a function's log how far it is: the latest structured line with a field `progress`.
+# Finds a function's progress in its log: the latest structured line with a `progress` field.
 
 
 def progress(lines: Iterable[PodLine]) -> dict[str, Any] | None:
     """Return value, text and time of the latest progress; None if the function reports none."""
     for line in sorted(lines, key=lambda line: line.at, reverse=True):
-        told = told_in(line.text) if '"progress"' in line.text else {}
-        if "message" in told and isinstance(value := told.get("progress"), int | float | str):
-            at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-            return {"value": value, "message": str(told["message"]), "at": at.isoformat()}
+        record = json_record(line.text) if '"progress"' in line.text else {}
+        if "message" in record and isinstance(value := record.get("progress"), int | float | str):
+            logged_at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
+            return {"value": value, "message": str(record["message"]), "at": logged_at.isoformat()}
     return None

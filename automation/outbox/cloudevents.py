@@ -1,4 +1,4 @@
-"""The platform's events as they are sent: as CloudEvents, as CDEvents, and what data they have."""
+"""Encodes the platform's outgoing events as CloudEvents and CDEvents, and builds their data."""
 
 import datetime
 from collections.abc import Mapping
@@ -8,17 +8,17 @@ from typing import Any, Final
 from automation import schemas
 from automation.events.encoding import to_structured_body
 from automation.events.http_binding import STRUCTURED
-from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encode, identity
+from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, derive_event_id, encode
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from monitor.failures import Reason
 from state_storage.system import REAL, System
 
-# Data of lifecycle events: fields of the platform contract, section 1.4.
+# The data of lifecycle events.
 #
-# `namespace` is the third party, and `name` the parser, as in commands.
+# `namespace` is the tenant and `name` is the function, as in commands.
 
-TIMEOUTS: Final = frozenset({"deadline", "lost"})
+TIMEOUT_REASONS: Final = frozenset({"deadline", "lost"})
 """Reasons of failures that are timeouts: the Job's deadline, or a missing result."""
 
 _CODES: Final = {
@@ -26,32 +26,32 @@ _CODES: Final = {
     "timeout": ("BUILD_TIMEOUT", True),
     "cancelled": ("BUILD_CANCELLED", False),
 }
-"""The contract's error codes, and whether a retry may help."""
+"""The error code of each outcome, and whether a retry may help."""
 
 
-def named(state: FunctionState) -> dict[str, Any]:
+def identity_fields(state: FunctionState) -> dict[str, Any]:
     """Return the fields that all events have."""
     return {"name": state.function.parser_id, "namespace": state.function.third_party_id}
 
 
-def of_function(state: FunctionState) -> dict[str, Any]:
+def function_data(state: FunctionState) -> dict[str, Any]:
     """Return the data of `lifecycle.function.*`."""
     deployment = state.deployment
     number = deployment.number if deployment else 0
     return {
-        **named(state),
+        **identity_fields(state),
         **({"runtime": {"handler": deployment.handler}} if deployment else {}),
-        "phase": state.standing.value.capitalize(),
+        "phase": state.visible_phase.value.capitalize(),
         "conditions": [],
         "generation": number,
         "observedGeneration": number,
     }
 
 
-def of_service(state: FunctionState, deployment: Deployment, url: str) -> dict[str, Any]:
+def service_data(state: FunctionState, deployment: Deployment, url: str) -> dict[str, Any]:
     """Return the data of `lifecycle.service.*`, without the Knative Service's status."""
     return {
-        **named(state),
+        **identity_fields(state),
         "serviceName": state.function.name,
         "url": url,
         "imageUri": deployment.image,
@@ -59,15 +59,15 @@ def of_service(state: FunctionState, deployment: Deployment, url: str) -> dict[s
     }
 
 
-def given_up(build: Build) -> Build:
+def as_superseded(build: Build) -> Build:
     """Return a build as superseded, also if its function was deleted."""
     return replace(build, status=BuildStatus.SUPERSEDED, reason="superseded", message="")
 
 
-def outcome(build: Build) -> str:
+def build_outcome(build: Build) -> str:
     """Return the last part of the event type for a build's status; empty if there is none."""
     if build.status is BuildStatus.FAILED:
-        return "timeout" if build.reason in TIMEOUTS else "failed"
+        return "timeout" if build.reason in TIMEOUT_REASONS else "failed"
     return {
         BuildStatus.RUNNING: "started",
         BuildStatus.SUCCEEDED: "completed",
@@ -76,40 +76,40 @@ def outcome(build: Build) -> str:
     }.get(build.status, "")
 
 
-def of_build(state: FunctionState, build: Build, word: str, now: datetime.datetime) -> dict[str, Any]:
+def build_data(state: FunctionState, build: Build, outcome: str, now: datetime.datetime) -> dict[str, Any]:
     """Return the data of `lifecycle.build.*`; `state` is the state after the change."""
-    over, began = word != "started", build.started_at or build.requested_at
-    said = {
-        **named(state),
+    has_ended, started_at = outcome != "started", build.started_at or build.requested_at
+    data = {
+        **identity_fields(state),
         "jobName": build.job_name,
         "buildId": build.build_id,
         "imageUri": build.image,
-        "digest": _digest(state, build) if word == "completed" else "",
+        "digest": _digest(state, build) if outcome == "completed" else "",
         "imageBytes": build.image_bytes,
         "contentHash": build.content_hash,
-        "startedAt": timestamp(began),
-        "completedAt": timestamp(now) if over else "",
-        "duration": duration(now - began) if over else "",
-        "phase": word.capitalize(),
+        "startedAt": timestamp(started_at),
+        "completedAt": timestamp(now) if has_ended else "",
+        "duration": duration(now - started_at) if has_ended else "",
+        "phase": outcome.capitalize(),
         "podEvents": list(build.pod_events),
     }
-    return {**{key: value for key, value in said.items() if value}, **_error(build, word)}
+    return {**{key: value for key, value in data.items() if value}, **_error(build, outcome)}
 
 
 def _digest(state: FunctionState, build: Build) -> str:
     deployment = state.deployment
-    own = deployment is not None and deployment.build_id == build.build_id
-    return deployment.image.partition("@")[2] if deployment is not None and own else ""
+    is_deployed = deployment is not None and deployment.build_id == build.build_id
+    return deployment.image.partition("@")[2] if deployment is not None and is_deployed else ""
 
 
-def _error(build: Build, word: str) -> Mapping[str, Any]:
-    if word not in _CODES:
+def _error(build: Build, outcome: str) -> Mapping[str, Any]:
+    if outcome not in _CODES:
         return {}
-    code, retryable = _CODES[word]
-    message = build.message or f"the build was {word}"
+    code, retryable = _CODES[outcome]
+    message = build.message or f"the build was {outcome}"
     return {
         "error": {
-            "type": build.reason or word,
+            "type": build.reason or outcome,
             "message": message,
             "code": code,
             # Another build of this Dockerfile would fail, too.
@@ -118,13 +118,13 @@ def _error(build: Build, word: str) -> Mapping[str, Any]:
     }
 
 
-def timestamp(moment: datetime.datetime) -> str:
+def timestamp(value: datetime.datetime) -> str:
     """Return a time as RFC 3339 in UTC, in milliseconds."""
-    return moment.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return value.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def duration(time: datetime.timedelta) -> str:
-    """Return a duration in the contract's format, such as `5m0s` or `1h0m3s`; whole seconds."""
+    """Format a duration in whole seconds as Go does, such as `5m0s` or `1h0m3s`."""
     seconds = max(0, round(time.total_seconds()))
     hours, minutes = divmod(seconds // 60, 60)
     if hours:
@@ -136,7 +136,7 @@ def duration(time: datetime.timedelta) -> str:
 #
 # Fields follow the schemas of the specification's tag v0.4.1 (cdevents/spec, schemas/*.json).
 
-SPECIFICATION: Final = "0.4.1"
+CDEVENTS_VERSION: Final = "0.4.1"
 
 BUILD_STARTED: Final = "dev.cdevents.build.started.0.2.0"
 BUILD_FINISHED: Final = "dev.cdevents.build.finished.0.2.0"
@@ -146,7 +146,7 @@ SERVICE_REMOVED: Final = "dev.cdevents.service.removed.0.2.0"
 INCIDENT_DETECTED: Final = "dev.cdevents.incident.detected.0.2.0"
 INCIDENT_RESOLVED: Final = "dev.cdevents.incident.resolved.0.2.0"
 
-FORMS: Final[Mapping[str, tuple[str, ...]]] = {
+CDEVENT_TYPES: Final[Mapping[str, tuple[str, ...]]] = {
     "lifecycle.build.started": (BUILD_STARTED,),
     "lifecycle.build.completed": (BUILD_FINISHED, ARTIFACT_PUBLISHED),
     "lifecycle.build.failed": (BUILD_FINISHED,),
@@ -164,8 +164,8 @@ FORMS: Final[Mapping[str, tuple[str, ...]]] = {
 def as_cdevents(outbox_event: OutboxEvent, function: FunctionId, environment: str) -> tuple[OutboxEvent, ...]:
     """Return the CDEvents of an outbox event; none if the specification has no type for it."""
     return tuple(
-        _form(outbox_event, type, function, environment)
-        for type in FORMS.get(outbox_event.type.removeprefix(PREFIX), ())
+        _to_cdevent(outbox_event, type, function, environment)
+        for type in CDEVENT_TYPES.get(outbox_event.type.removeprefix(PREFIX), ())
     )
 
 
@@ -176,16 +176,16 @@ def cdevents_source(function: FunctionId) -> str:
 
 def cdevents_subject(outbox_event: OutboxEvent) -> str:
     """Return the id of a CDEvent's subject, as its CloudEvent has it (cloudevents-binding.md)."""
-    about = outbox_event.data["subject"]
-    assert isinstance(about, Mapping)
-    return str(about["id"])
+    subject = outbox_event.data["subject"]
+    assert isinstance(subject, Mapping)
+    return str(subject["id"])
 
 
-def _form(outbox_event: OutboxEvent, type: str, function: FunctionId, environment: str) -> OutboxEvent:
-    id = identity(str(function), outbox_event.type, outbox_event.id, type)
+def _to_cdevent(outbox_event: OutboxEvent, type: str, function: FunctionId, environment: str) -> OutboxEvent:
+    id = derive_event_id(str(function), outbox_event.type, outbox_event.id, type)
     event = {
         "context": {
-            "version": SPECIFICATION,
+            "version": CDEVENTS_VERSION,
             "id": id,
             "source": cdevents_source(function),
             "type": type,
@@ -201,15 +201,15 @@ def _form(outbox_event: OutboxEvent, type: str, function: FunctionId, environmen
 def _subject(data: Mapping[str, object], type: str, function: FunctionId, environment: str) -> dict[str, Any]:
     kind = type.split(".")[2]
     artifact = _artifact(data)
-    place = {"environment": {"id": environment}}
+    environment_field = {"environment": {"id": environment}}
     ids = {"build": data.get("buildId"), "artifact": artifact, "service": data.get("serviceName")}
     contents: dict[str, dict[str, Any]] = {
         "build": {"artifactId": artifact} if type == BUILD_FINISHED and "digest" in data else {},
         "artifact": {},
-        "service": place | ({"artifactId": artifact} if type == SERVICE_DEPLOYED else {}),
-        "incident": place
+        "service": environment_field | ({"artifactId": artifact} if type == SERVICE_DEPLOYED else {}),
+        "incident": environment_field
         | {
-            # Optional in the schema, but Flux refuses incidents without it (cdevents/sdk-go validates a "").
+            # Optional in the schema, but Flux rejects incidents without it (cdevents/sdk-go validates a "").
             "artifactId": f"pkg:generic/{function}",
             "description": str(data.get("summary", "")),
         },
@@ -250,7 +250,7 @@ def structured(event: Mapping[str, Any]) -> Message:
 
 
 def source(function: FunctionId) -> str:
-    """Return the `source` of the platform's events about a function (contract, section 1.4)."""
+    """Return the `source` of the platform's events about a function."""
     return f"io.knative.lambda/builder/{function}"
 
 
@@ -261,10 +261,10 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
     return structured(cloud_event(outbox_event, function))
 
 
-def trial(system: System = REAL) -> Message:
-    """Return an event that nobody takes: it shows whether the Broker takes events."""
-    said = {"id": str(system.uuid()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
-    return structured(said)
+def probe_event(system: System = REAL) -> Message:
+    """Return an event without subscribers, to test whether the Broker accepts events."""
+    attributes = {"id": str(system.uuid()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
+    return structured(attributes)
 
 
 def callback(data: Mapping[str, object]) -> Message:

@@ -14,7 +14,7 @@ from automation.events.model import FunctionEvent, FunctionId, Kind, OutboxEvent
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, message
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
-from automation.threads import Counts
+from automation.threads import ThreadSafeCounter
 from state_storage.system import REAL, System, Thread
 
 _LOG: Final = logging.getLogger(__name__)
@@ -49,28 +49,28 @@ BROKER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=10.0)
 """Shorter than for the scheduler, because all events wait for the Broker."""
 
 
-class Breaker:
+class CircuitBreaker:
     """The circuit breaker of one sink, thread-safe.
 
     Its state is not stored: a restart costs a few failed requests.
     """
 
-    def __init__(self, patience: BreakerPolicy, clock: Callable[[], float] = REAL.monotonic) -> None:
-        self._patience = patience
+    def __init__(self, policy: BreakerPolicy, clock: Callable[[], float] = REAL.monotonic) -> None:
+        self._policy = policy
         self._clock = clock
         self._lock = REAL.lock()  # never held during a request
         self._failures = 0
-        self._tried_again_at = 0.0
+        self._retry_at = 0.0
 
     def allows(self) -> bool:
         """Whether a request may be sent; while the breaker is open, one in each period may."""
         with self._lock:
-            if self._failures < self._patience.failures:
+            if self._failures < self._policy.failures:
                 return True
             now = self._clock()
-            if now < self._tried_again_at:
+            if now < self._retry_at:
                 return False
-            self._tried_again_at = now + self._patience.open_seconds
+            self._retry_at = now + self._policy.open_seconds
             return True
 
     def succeeded(self) -> None:
@@ -82,28 +82,28 @@ class Breaker:
         """Record a failed request."""
         with self._lock:
             self._failures += 1
-            self._tried_again_at = self._clock() + self._patience.open_seconds
+            self._retry_at = self._clock() + self._policy.open_seconds
 
     @property
     def is_open(self) -> bool:
         """Whether the breaker is open."""
         with self._lock:
-            return self._failures >= self._patience.failures
+            return self._failures >= self._policy.failures
 
 
 OUTCOMES: Final = ("sent", "failed", "refused")
-"""Accepted; failed, to be sent again; refused for good."""
+"""Accepted; failed and to be retried; permanently rejected."""
 
 
-class EventRefused(Exception):
-    """The sink refuses this event: sending it again would not help."""
+class EventRejected(Exception):
+    """The sink rejects this event permanently."""
 
 
 class EventSink(Protocol):
     """An address that accepts events."""
 
     def send(self, message: Message) -> None:
-        """Send an event once, within seconds. Raises DependencyUnavailable, EventRefused."""
+        """Send an event once, within seconds. Raises DependencyUnavailable, EventRejected."""
 
     def close(self) -> None:
         """Close all connections."""
@@ -114,20 +114,20 @@ class GuardedSink:
     """A sink with its circuit breaker."""
 
     sink: EventSink
-    breaker: Breaker
+    breaker: CircuitBreaker
 
-    def send(self, wrapped: Message) -> None:
+    def send(self, request: Message) -> None:
         """Send once, unless the circuit breaker is open. Raises the sink's errors."""
         if not self.breaker.allows():
             raise DependencyUnavailable(
                 "the event sink failed several times in a row; its circuit breaker is open"
             )
         try:
-            self.sink.send(wrapped)
+            self.sink.send(request)
         except DependencyUnavailable:
             self.breaker.failed()
             raise
-        except EventRefused:
+        except EventRejected:
             self.breaker.succeeded()
             raise
         self.breaker.succeeded()
@@ -139,17 +139,17 @@ class Sinks:
     def __init__(self, broker: GuardedSink, scheduler: GuardedSink | None = None) -> None:
         self._broker = broker
         self._scheduler = scheduler
-        self.counts = Counts[tuple[str, str]]()
+        self.counts = ThreadSafeCounter[tuple[str, str]]()
         """Number of events by kind and outcome."""
 
     def send(self, function: FunctionId, events: Iterable[OutboxEvent]) -> list[OutboxEvent]:
-        """Send events, in order for each sink; return those that were accepted or refused."""
+        """Send events in order for each sink. Return those that were accepted or rejected."""
         failed: set[int] = set()
         done = []
         for event in events:
             sink = self._scheduler if event.kind is Kind.CALLBACKS else self._broker
             if id(sink) not in failed:
-                outcome = _sent(sink, function, event)
+                outcome = _send_one(sink, function, event)
                 self.counts.add((event.kind.value, outcome))
                 if outcome == "failed":
                     failed.add(id(sink))  # later events of this sink must wait
@@ -163,17 +163,17 @@ class Sinks:
             guarded.sink.close()
 
 
-def _sent(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent) -> str:
+def _send_one(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent) -> str:
     """Send one event, and return one of OUTCOMES."""
     extra = {"kl_event_id": event.id, "kl_event_type": event.type, "kl_function": str(function)}
     try:
         if guarded is None:
-            raise EventRefused("its sink is no longer configured")
+            raise EventRejected("its sink is no longer configured")
         guarded.send(message(event, function))
     except DependencyUnavailable as error:
         _LOG.warning("failed to send an event", extra={**extra, "kl_error": error.message})
         return "failed"
-    except EventRefused as error:
+    except EventRejected as error:
         _LOG.error("event rejected by the sink; dropping it", extra={**extra, "kl_error": str(error)})
         return "refused"
     return "sent"
@@ -184,10 +184,10 @@ def _sent(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent)
 # A stack has one sender, so that its events keep their order. The stack's record has all unsent events; the
 # sweep finds those that a sender has lost.
 
-LONGEST_LIST: Final = 10_000
-"""Stacks that a sender remembers; the sweep finds further ones."""
+MAX_SCHEDULED_STACKS: Final = 10_000
+"""Maximum number of stacks that a sender schedules. The sweep finds any others."""
 
-Attend = Callable[[str], float | None]
+ProcessStack = Callable[[str], float | None]
 """Processes a stack; returns the seconds until the next time, None if there is none.
 
 Raises PlatformError for a retry.
@@ -197,14 +197,14 @@ Raises PlatformError for a retry.
 class OutboxSender:
     """Processes stacks one at a time when they are due, on a thread that starts on first use."""
 
-    def __init__(self, name: str, attend: Attend, system: System = REAL) -> None:
+    def __init__(self, name: str, process: ProcessStack, system: System = REAL) -> None:
         self._system = system
         self._name = name
-        self._attend = attend
+        self._process = process
         self._changed = system.condition()
         self._due: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
-        self._tries: dict[str, int] = {}
+        self._failures: dict[str, int] = {}
         self._closing = False
         self._thread: Thread | None = None
 
@@ -214,10 +214,10 @@ class OutboxSender:
         Return False if the sender stops or its list is full: then the stack is left to the sweep.
         """
         with self._changed:
-            if self._closing or (stack not in self._due and len(self._due) >= LONGEST_LIST):
+            if self._closing or (stack not in self._due and len(self._due) >= MAX_SCHEDULED_STACKS):
                 return False
             if self._thread is None:
-                # A daemon thread: a sink that does not answer must not keep the process running.
+                # A daemon thread, so that an unresponsive sink does not keep the process running.
                 self._thread = self._system.spawn(self._run, self._name)
             due = min(self._system.monotonic() + seconds, self._due.get(stack, float("inf")))
             self._due[stack] = due
@@ -235,7 +235,7 @@ class OutboxSender:
 
     def _run(self) -> None:
         while (stack := self._next()) is not None:
-            self._attend_to(stack)
+            self._process_stack(stack)
 
     def _next(self) -> str | None:
         """Wait for the next stack that is due; None if the sender is closing and none is."""
@@ -256,14 +256,14 @@ class OutboxSender:
             heapq.heappop(self._heap)
         return self._heap[0][0] - self._system.monotonic() if self._heap else None
 
-    def _attend_to(self, stack: str) -> None:
+    def _process_stack(self, stack: str) -> None:
         delay: float | None = None
         try:
-            delay = self._attend(stack)
-            self._tries.pop(stack, None)
+            delay = self._process(stack)
+            self._failures.pop(stack, None)
         except PlatformError as error:
-            tries = self._tries[stack] = self._tries.get(stack, 0) + 1
-            delay, extra = retry_delay(tries), {"kl_stack": stack, "kl_error": error.message}
+            failures = self._failures[stack] = self._failures.get(stack, 0) + 1
+            delay, extra = retry_delay(failures), {"kl_stack": stack, "kl_error": error.message}
             _LOG.debug("failed to send the events of a stack; will retry", extra=extra)
         except Exception:
             # A defect in one stack must not block the events of the others.
@@ -273,23 +273,23 @@ class OutboxSender:
             self.schedule(stack, delay)
 
 
-LONGEST: Final = 256
-"""Unsent events of one function, 256 at most; at the limit the function accepts no further commands."""
+MAX_UNSENT: Final = 256
+"""Maximum number of unsent events per function. At the limit, the function accepts no commands."""
 
-CONFIRM: Final = datetime.timedelta(minutes=5)
+CLEANUP_DELAY: Final = datetime.timedelta(minutes=5)
 """Time after which sent events are removed from a record that no other update has changed."""
 
-ABANDONED_AFTER: Final = CONFIRM + datetime.timedelta(minutes=1)
+ABANDONED_AFTER: Final = CLEANUP_DELAY + datetime.timedelta(minutes=1)
 """Age from which events in a record count as left behind by a process that has ended."""
 
-PACE_SECONDS: Final = 0.2
+CLEANUP_INTERVAL_SECONDS: Final = 0.2
 """Seconds between removals of sent events from records: each is an update of a stack."""
 
 _LANES: Final = 4
-_REMEMBERED: Final = 20_000
-"""Sent event ids that a process remembers; a forgotten one may be sent twice."""
+_MAX_SENT_IDS: Final = 20_000
+"""Number of sent event IDs that a process caches. An evicted one may be sent twice."""
 
-Settle = Callable[[str], None]
+FlushRecord = Callable[[str], None]
 """Sends the events in a stack's record and removes them. Raises PlatformError for a retry."""
 
 
@@ -315,20 +315,20 @@ class Outbox:
         self._system = system
         self._config = config
         self._sinks = sinks
-        self._settle: Settle = lambda stack: None
+        self._flush_record: FlushRecord = lambda stack: None
         self._lock = system.lock()
         self._sent: OrderedDict[str, None] = OrderedDict()
-        self._handed: dict[str, FunctionState] = {}
+        self._just_recorded: dict[str, FunctionState] = {}
         self._waiting: dict[str, datetime.datetime] = {}
         self._slots: dict[str, float] = {}
         self._next_slot = 0.0
-        self._lanes = [OutboxSender(f"outbox-{number}", self._attend, system) for number in range(_LANES)]
+        self._lanes = [OutboxSender(f"outbox-{number}", self._process, system) for number in range(_LANES)]
 
-    def start(self, settle: Settle) -> None:
+    def start(self, flush_record: FlushRecord) -> None:
         """Set the function that sends and removes a record's events: once, before anything is sent."""
-        self._settle = settle
+        self._flush_record = flush_record
 
-    def note(
+    def add_events(
         self,
         before: FunctionState,
         decided: FunctionState,
@@ -339,27 +339,29 @@ class Outbox:
 
         Raises DependencyUnavailable if 256 events of this function are unsent.
         """
-        made = outbox_events(StateChange(before=before, after=decided, event=event, now=now), self._config)
+        new_events = outbox_events(
+            StateChange(before=before, after=decided, event=event, now=now), self._config
+        )
         waiting = self._unsent(before)  # unsent events stay, whatever the transition
-        if made and len(waiting) >= LONGEST:
+        if new_events and len(waiting) >= MAX_UNSENT:
             raise DependencyUnavailable(
                 f"{len(waiting)} events of {decided.function} are waiting to be sent to the Broker, which "
                 "is the limit; retry when the Broker is available"
             )
-        return replace(decided, outbox=(*waiting, *made))
+        return replace(decided, outbox=(*waiting, *new_events))
 
-    def recorded(self, stack: str, state: FunctionState) -> None:
+    def schedule_recorded(self, stack: str, state: FunctionState) -> None:
         """Schedule the events of a state that has just been recorded; returns at once."""
         if state.outbox:
             with self._lock:
-                is_scheduled = stack in self._handed
-                self._handed[stack] = state
-            # A second visit would find nothing to send, and update the record before its time.
+                is_scheduled = stack in self._just_recorded
+                self._just_recorded[stack] = state
+            # A second run would find nothing to send, and would update the record too early.
             if not is_scheduled and not self._lane(stack).schedule(stack, 0):
                 with self._lock:
-                    self._handed.pop(stack, None)
+                    self._just_recorded.pop(stack, None)
 
-    def found(self, stack: str, state: FunctionState, now: datetime.datetime) -> bool:
+    def schedule_abandoned(self, stack: str, state: FunctionState, now: datetime.datetime) -> bool:
         """Schedule the events of a record that was read, once they are old; return whether there are any."""
         if not state.outbox:
             return False
@@ -372,26 +374,26 @@ class Outbox:
 
         Raises DependencyUnavailable if some are left.
         """
-        left = self._unsent(state)
+        unsent = self._unsent(state)
         progress = True
-        while left and progress:
-            done = self._sinks.send(state.function, left)
-            self._remember(done)
-            left, progress = self._unsent(state), bool(done)
+        while unsent and progress:
+            done = self._sinks.send(state.function, unsent)
+            self._mark_sent(done)
+            unsent, progress = self._unsent(state), bool(done)
         with self._lock:
             self._waiting.pop(stack, None)
-            if left:
-                self._waiting[stack] = left[0].at
-        if left:
-            raise DependencyUnavailable(f"{len(left)} events of {state.function} have not been sent yet")
+            if unsent:
+                self._waiting[stack] = unsent[0].at
+        if unsent:
+            raise DependencyUnavailable(f"{len(unsent)} events of {state.function} have not been sent yet")
 
-    def _remember(self, sent: Iterable[OutboxEvent]) -> None:
+    def _mark_sent(self, sent: Iterable[OutboxEvent]) -> None:
         with self._lock:
-            self._sent.update(dict.fromkeys(one.id for one in sent))
-            while len(self._sent) > _REMEMBERED:
+            self._sent.update(dict.fromkeys(event.id for event in sent))
+            while len(self._sent) > _MAX_SENT_IDS:
                 self._sent.popitem(last=False)
 
-    def numbers(self) -> OutboxStats:
+    def stats(self) -> OutboxStats:
         """Return current numbers."""
         with self._lock:
             oldest = min(self._waiting.values(), default=None)
@@ -405,18 +407,18 @@ class Outbox:
 
     def _unsent(self, state: FunctionState) -> tuple[OutboxEvent, ...]:
         with self._lock:
-            return tuple(one for one in state.outbox if one.id not in self._sent)
+            return tuple(event for event in state.outbox if event.id not in self._sent)
 
-    def _attend(self, stack: str) -> float | None:
+    def _process(self, stack: str) -> float | None:
         """Send events that were just recorded, else those left in the record."""
         with self._lock:
-            state = self._handed.pop(stack, None)
+            state = self._just_recorded.pop(stack, None)
         if state is not None:
             self.send(stack, state)
-            return CONFIRM.total_seconds()
+            return CLEANUP_DELAY.total_seconds()
         wait = self._seconds_until_slot(stack)
         if not wait:
-            self._settle(stack)
+            self._flush_record(stack)
         return wait
 
     def _seconds_until_slot(self, stack: str) -> float | None:
@@ -426,7 +428,7 @@ class Outbox:
                 return None
             now = self._system.monotonic()
             slot = max(now, self._next_slot)
-            self._next_slot = slot + PACE_SECONDS
+            self._next_slot = slot + CLEANUP_INTERVAL_SECONDS
             if slot <= now:
                 return None
             self._slots[stack] = slot

@@ -1,14 +1,14 @@
-"""Compares two states of a function and returns the events to publish.
+"""Derives the events to publish from two states of a function.
 
-Events depend on the recorded states, not on the transition between them. Their ids depend on the cause, so a
-decision that is repeated gives the same events.
+Events depend on the recorded states, not on the transition between them. Their IDs depend on the cause, so a
+repeated decision gives the same events.
 
-- They are recorded by the update that makes them true. A failed update sends nothing, and a broker that is
-  down fails no command.
-- Threads send them right after the update, in order for each function, and try again after 0.25 seconds up to
-  a minute. An event that the sink calls wrong (400, 410, 413, 415, 422) is given up and logged.
-- Delivery is at least once, with the same `id`. After a crash they come 6 minutes to an hour late, when a
-  replica finds them in the records. With 256 unsent events a function takes no further commands (503).
+- Events are recorded by the update that makes them true. A failed update sends nothing, and an unavailable
+  Broker fails no command.
+- Threads send them right after the update, in order for each function, and retry with a backoff from 0.25
+  seconds to a minute. An event that the sink rejects (400, 410, 413, 415, 422) is dropped and logged.
+- Delivery is at least once, with the same `id`. After a crash, events arrive 6 minutes to an hour late, when
+  a replica finds them in the records. With 256 unsent events, a function accepts no further commands (503).
 """
 
 import datetime
@@ -28,17 +28,17 @@ from automation.events.model import (
     JsonText,
     Kind,
     OutboxEvent,
-    identity,
+    derive_event_id,
 )
 from automation.events.scan_policy import VULNERABILITIES, Exposure
 from automation.events.types import LEGACY
 from automation.functions.drift import Drift
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, Phase
 from automation.outbox import cloudevents
-from automation.outbox.cloudevents import named, timestamp
+from automation.outbox.cloudevents import identity_fields, timestamp
 
 CALLBACK = "fusion.execution.response"
-"""Type of callbacks to the scheduler in records and metrics; they are no CloudEvents."""
+"""Type of scheduler callbacks in records and metrics. They are not CloudEvents."""
 
 _EventData = tuple[str, Mapping[str, Any], Kind]
 """The end of an event's type, its data and its kind."""
@@ -61,7 +61,7 @@ class StateChange:
     before: FunctionState
     after: FunctionState
     event: FunctionEvent | None
-    """None for an internal stimulus, such as the start of a queued build."""
+    """None for an observation, such as the start of a queued build."""
     now: datetime.datetime
 
     @property
@@ -70,22 +70,24 @@ class StateChange:
         if self.event is None:
             return self.before != self.after
         meta = self.event.meta
-        return self.parks or (self.before.find(meta) is None and self.after.find(meta) is not None)
+        return self.starts_approval or (
+            self.before.find_handled(meta) is None and self.after.find_handled(meta) is not None
+        )
 
     @property
-    def parks(self) -> bool:
+    def starts_approval(self) -> bool:
         """Whether the event starts to wait for approval."""
-        parked, known = self.after.parked, self.before.parked
-        return parked is not None and (known is None or known.plan_id != parked.plan_id)
+        parked, previous = self.after.parked, self.before.parked
+        return parked is not None and (previous is None or previous.plan_id != parked.plan_id)
 
     @property
     def cause(self) -> EventMeta:
-        """The event's envelope; for an internal stimulus, one made from the build or the observed status."""
+        """The event's envelope. For an observation, it is derived from the build or the observed status."""
         if self.event is not None:
             return self.event.meta
         build = self.after.build
         if build is None or build == self.before.build:
-            return EventMeta(id=self._seen, source="", type="", correlation_id="")
+            return EventMeta(id=self._observation_id, source="", type="", correlation_id="")
         return EventMeta(
             id=f"{build.job_name}/turn",
             source="",
@@ -96,7 +98,7 @@ class StateChange:
         )
 
     @property
-    def _seen(self) -> str:
+    def _observation_id(self) -> str:
         """An id for an observed status; it stays equal as long as the status does."""
         old, new = self.before.drift, self.after.drift
         if old != new and (drift := old or new):
@@ -106,8 +108,8 @@ class StateChange:
             return f"scan {_digest(repr((self.before.exposure, self.after.exposure)))}"
         number = self.before.deployment.number if self.before.deployment else 0
         rollout = self.before.rollout
-        known = rollout.step_at is not None if rollout else True
-        return f"revision {number} seen {'after' if known else 'before'} it was ready"
+        was_ready = rollout.step_at is not None if rollout else True
+        return f"revision {number} seen {'after' if was_ready else 'before'} it was ready"
 
 
 def _digest(text: str) -> str:
@@ -118,24 +120,30 @@ def outbox_events(change: StateChange, config: OutboxConfig) -> tuple[OutboxEven
     """Return the events to send once the change is recorded, in order."""
     if not config.kinds or not change.recorded:
         return ()
-    function = _function(change.before, change.after, config.url_of(change.after.function.name))
-    derived = [*_builds(change), *_built_already(change), *function, *_alerts(change), *_audit(change)]
-    made = [_outbox_event(change, *one) for one in derived]
-    forms = [
-        form
-        for outbox_event in made
-        for form in cloudevents.as_cdevents(outbox_event, change.after.function, config.environment)
+    function_events = _function_events(change.before, change.after, config.url_of(change.after.function.name))
+    derived = [
+        *_build_events(change),
+        *_callbacks_without_build(change),
+        *function_events,
+        *_alert_events(change),
+        *_audit_events(change),
     ]
-    return tuple(one for one in (*made, *forms) if one.kind in config.kinds)
+    events = [_outbox_event(change, *item) for item in derived]
+    cdevents = [
+        cdevent
+        for outbox_event in events
+        for cdevent in cloudevents.as_cdevents(outbox_event, change.after.function, config.environment)
+    ]
+    return tuple(item for item in (*events, *cdevents) if item.kind in config.kinds)
 
 
 def _outbox_event(change: StateChange, type: str, data: Mapping[str, Any], kind: Kind) -> OutboxEvent:
     meta = change.cause
     type = type if kind is Kind.CALLBACKS else PREFIX + type
-    # A build that supersedes another one ends that with its own cause: the build's id tells the events apart.
-    about = f"{type} {data.get('buildId') or data.get('contextId') or data.get('alertName') or ''}"
+    # A build that supersedes another shares its cause, so the build ID distinguishes their events.
+    discriminator = f"{type} {data.get('buildId') or data.get('contextId') or data.get('alertName') or ''}"
     return OutboxEvent(
-        id=identity(str(change.after.function), meta.source, meta.id, about),
+        id=derive_event_id(str(change.after.function), meta.source, meta.id, discriminator),
         type=type,
         at=change.now,
         data=data,
@@ -147,52 +155,54 @@ def _outbox_event(change: StateChange, type: str, data: Mapping[str, Any], kind:
     )
 
 
-# Builds, and callbacks to Notifi's scheduler: contract, sections 1.4 and 9.
+# Build events, and callbacks to Notifi's scheduler.
 
 
-def _ends(change: StateChange) -> Iterator[Build]:
+def _ended_builds(change: StateChange) -> Iterator[Build]:
     """Yield the builds that this change ends, in their final state."""
     old, new = change.before.build, change.after.build
     if old is not None and new is not None and old.job_name == new.job_name:
-        was_over = not old.is_live and new.status is BuildStatus.SUPERSEDED
-        if old.status is not new.status and not (new.is_live or was_over):
+        had_ended = not old.is_live and new.status is BuildStatus.SUPERSEDED
+        if old.status is not new.status and not (new.is_live or had_ended):
             yield new
     elif old is not None and old.is_live:
-        yield cloudevents.given_up(old)
+        yield cloudevents.as_superseded(old)
 
 
-def _begun(change: StateChange) -> Build | None:
+def _started_build(change: StateChange) -> Build | None:
     """Return the build that this change starts, if any."""
     old, new = change.before.build, change.after.build
     if new is None or not new.is_running:
         return None
-    same = old is not None and old.job_name == new.job_name and old.status is new.status
-    return None if same else new
+    is_unchanged = old is not None and old.job_name == new.job_name and old.status is new.status
+    return None if is_unchanged else new
 
 
-def _builds(change: StateChange) -> Iterator[_EventData]:
-    for build in _ends(change):
-        word = cloudevents.outcome(build)
-        yield _lifecycle(f"build.{word}", cloudevents.of_build(change.after, build, word, change.now))
-        error = "" if word == "completed" else build.message or build.reason or f"the build was {word}"
+def _build_events(change: StateChange) -> Iterator[_EventData]:
+    for build in _ended_builds(change):
+        outcome = cloudevents.build_outcome(build)
+        yield _lifecycle(f"build.{outcome}", cloudevents.build_data(change.after, build, outcome, change.now))
+        error = "" if outcome == "completed" else build.message or build.reason or f"the build was {outcome}"
         for context in build.contexts:
-            yield CALLBACK, ended_execution(context, not error, (), error), Kind.CALLBACKS
-    if begun := _begun(change):
-        yield _lifecycle("build.started", cloudevents.of_build(change.after, begun, "started", change.now))
+            yield CALLBACK, scheduler_callback(context, not error, (), error), Kind.CALLBACKS
+    if started := _started_build(change):
+        yield _lifecycle(
+            "build.started", cloudevents.build_data(change.after, started, "started", change.now)
+        )
 
 
-def _built_already(change: StateChange) -> Iterator[_EventData]:
+def _callbacks_without_build(change: StateChange) -> Iterator[_EventData]:
     """Yield callbacks for requests whose content runs already, so that no build follows."""
     event, build = change.event, change.after.build
-    if not isinstance(event, BuildStart) or change.parks:
+    if not isinstance(event, BuildStart) or change.starts_approval:
         return
     waiting = build.contexts if build and build.is_live else ()
     for context in event.contexts:
         if context not in waiting:
-            yield CALLBACK, ended_execution(context, True, (), ""), Kind.CALLBACKS
+            yield CALLBACK, scheduler_callback(context, True, (), ""), Kind.CALLBACKS
 
 
-def ended_execution(
+def scheduler_callback(
     context_id: str, succeeded: bool, entries: JsonText | tuple[()], error: str
 ) -> dict[str, Any]:
     """Return the callback for the end of a request."""
@@ -202,40 +212,47 @@ def ended_execution(
 # A function, its revisions and its drift. `ready_at` and `failure` are recorded with Knative's status.
 
 
-def _lifecycle(word: str, data: Mapping[str, Any]) -> _EventData:
-    return f"lifecycle.{word}", data, Kind.LIFECYCLE
+def _lifecycle(type_suffix: str, data: Mapping[str, Any]) -> _EventData:
+    return f"lifecycle.{type_suffix}", data, Kind.LIFECYCLE
 
 
-def _function(before: FunctionState, after: FunctionState, url: str) -> Iterator[_EventData]:
+def _function_events(before: FunctionState, after: FunctionState, url: str) -> Iterator[_EventData]:
     old, new = before.deployment, after.deployment
-    is_other = _plain(old) != _plain(new)  # a new status of the present deployment is no change
-    words = {
+    has_changed = _without_status(old) != _without_status(
+        new
+    )  # a new status of the present deployment is no change
+    changes = {
         "created": before.is_gone and not after.is_gone,
-        "updated": old and new and is_other,
+        "updated": old and new and has_changed,
         "deleted": not before.is_gone and after.phase is Phase.DELETED,
     }
-    for word in filter(words.get, words):
-        yield _lifecycle(f"function.{word}", cloudevents.of_function(after))
-    if is_other and (shown := new or old):
-        word = "deleted" if new is None else "created" if old is None else "updated"
-        yield _lifecycle(f"service.{word}", cloudevents.of_service(after, shown, url if new else ""))
-    if bad := _failed_revision(before, after):
-        deployment, reason, message = bad
+    for change_type in filter(changes.get, changes):
+        yield _lifecycle(f"function.{change_type}", cloudevents.function_data(after))
+    if has_changed and (subject := new or old):
+        change_type = "deleted" if new is None else "created" if old is None else "updated"
         yield _lifecycle(
-            "function.degraded", _ready(after, deployment, "False", reason=reason, message=message)
+            f"service.{change_type}", cloudevents.service_data(after, subject, url if new else "")
         )
-    if good := _became_ready(before, after):
-        yield _lifecycle("function.ready", _ready(after, good, "True"))
-        yield _lifecycle("service.ready", cloudevents.of_service(after, good, url) | _traffic(after, good))
+    if failure := _failed_revision(before, after):
+        deployment, reason, message = failure
+        yield _lifecycle(
+            "function.degraded",
+            _ready_condition_data(after, deployment, "False", reason=reason, message=message),
+        )
+    if ready := _became_ready(before, after):
+        yield _lifecycle("function.ready", _ready_condition_data(after, ready, "True"))
+        yield _lifecycle(
+            "service.ready", cloudevents.service_data(after, ready, url) | _traffic(after, ready)
+        )
     if drift := _changed_drift(before, after):
-        data = {**cloudevents.of_function(after), "drift": drift.as_json()}
+        data = {**cloudevents.function_data(after), "drift": drift.as_json()}
         if after.drift:
             yield _lifecycle("function.drifted", data)
         else:
             yield _lifecycle("function.restored", {**data, "healed": after.healed_at != before.healed_at})
 
 
-def _plain(deployment: Deployment | None) -> Deployment | None:
+def _without_status(deployment: Deployment | None) -> Deployment | None:
     return deployment and replace(deployment, revision="", ready_at=None, failure="", reason="")
 
 
@@ -244,8 +261,8 @@ def _became_ready(before: FunctionState, after: FunctionState) -> Deployment | N
     new, old = after.deployment, before.deployment
     if new is None or new.ready_at is None:
         return None
-    known = old is not None and old.number == new.number and old.ready_at is not None
-    return None if known else new
+    was_ready = old is not None and old.number == new.number and old.ready_at is not None
+    return None if was_ready else new
 
 
 def _failed_revision(before: FunctionState, after: FunctionState) -> tuple[Deployment, str, str] | None:
@@ -254,30 +271,36 @@ def _failed_revision(before: FunctionState, after: FunctionState) -> tuple[Deplo
     if old is None or new is None:
         return None
     if new.number != old.number:
-        gone = next((one for one in after.previous if one.number == old.number), None)
-        return (gone, "RolledBack", gone.failure) if gone and gone.failure and not old.failure else None
-    said = after.rollout.failure if after.rollout else ""
+        aborted = next((deployment for deployment in after.previous if deployment.number == old.number), None)
+        return (
+            (aborted, "RolledBack", aborted.failure)
+            if aborted and aborted.failure and not old.failure
+            else None
+        )
+    failure = after.rollout.failure if after.rollout else ""
     # Only the first failure counts: its message may change later.
-    known = before.rollout.failure if before.rollout else ""
-    return (new, "RevisionFailed", said) if said and not known else None
+    previous_failure = before.rollout.failure if before.rollout else ""
+    return (new, "RevisionFailed", failure) if failure and not previous_failure else None
 
 
 def _has_recovered(before: FunctionState, after: FunctionState) -> bool:
     """Whether a deployment became ready after a failure, of itself or of the one before."""
-    good = _became_ready(before, after)
-    if good is None:
+    ready = _became_ready(before, after)
+    if ready is None:
         return False
-    gone = after.previous[-1].failure if good.restored and after.previous else ""
-    return bool(gone or (before.rollout and before.rollout.failure))
+    previous_failure = after.previous[-1].failure if ready.restored and after.previous else ""
+    return bool(previous_failure or (before.rollout and before.rollout.failure))
 
 
-def _ready(state: FunctionState, deployment: Deployment, status: str, **why: str) -> dict[str, Any]:
+def _ready_condition_data(
+    state: FunctionState, deployment: Deployment, status: str, **details: str
+) -> dict[str, Any]:
     """Return the data of a function with its condition Ready."""
-    seen = {
-        "conditions": [{"type": "Ready", "status": status, **why}],
+    conditions = {
+        "conditions": [{"type": "Ready", "status": status, **details}],
         "observedGeneration": deployment.number,
     }
-    return cloudevents.of_function(state) | seen
+    return cloudevents.function_data(state) | conditions
 
 
 def _traffic(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
@@ -318,12 +341,12 @@ class _Alert(NamedTuple):
     """When a warning will end, if that is known."""
 
 
-def _alerts(change: StateChange) -> Iterator[_EventData]:
+def _alert_events(change: StateChange) -> Iterator[_EventData]:
     labels = {"service": change.after.function.name}
     for alert in _changed_alerts(change):
         until = change.now if alert.is_over else alert.until
         data = {
-            **named(change.after),
+            **identity_fields(change.after),
             "alertName": alert.name,
             "severity": "info" if alert.is_over else "warning",
             "summary": alert.summary,
@@ -334,19 +357,19 @@ def _alerts(change: StateChange) -> Iterator[_EventData]:
             **({"endsAt": timestamp(until)} if until else {}),
         }
         yield f"notification.alert.{data['severity']}", data, Kind.ALERTS
-        if alert.reason == VULNERABILITIES and not alert.is_over:  # Flux answers this one
+        if alert.reason == VULNERABILITIES and not alert.is_over:  # Flux reacts to this one
             yield "notification.alert.critical", data | {"severity": "critical"}, Kind.ALERTS
 
 
 def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
-    """Yield what begins or ends: plans that wait, failed builds and revisions, drift, vulnerabilities."""
+    """Yield the alerts that start or end: pending plans, failures, drift and vulnerabilities."""
     before, after, name = change.before, change.after, change.after.function.name
-    if change.parks and (plan := after.parked):
+    if change.starts_approval and (plan := after.parked):
         summary = f"a change to {name} is pending approval (gates: {', '.join(plan.rules)})"
         ids = {"planId": plan.plan_id, "eventId": plan.id, "eventType": plan.type}
         lines = "; ".join(plan.summary or plan.steps)
         yield _Alert("PlanParked", False, summary, lines, plan.at, ids, until=plan.expires_at)
-    for build in _ends(change):
+    for build in _ended_builds(change):
         failed, since = build.status is BuildStatus.FAILED, build.failing_since or change.now
         if failed or (build.status is BuildStatus.SUCCEEDED and build.failing_since):
             summary = (
@@ -362,15 +385,17 @@ def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
         summary = f"{name} {('has drifted from' if after.drift else 'again matches')} its deployed state"
         yield _Alert("FunctionDrifted", after.drift is None, summary, drift.names, drift.found_at, {})
     if after.deployment:
-        yield from _vulnerability_alerts(before.exposed, after.exposed, name)
+        yield from _vulnerability_alerts(before.current_exposure, after.current_exposure, name)
 
 
 def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deployment) -> Iterator[_Alert]:
     name, since = after.function.name, newest.deployed_at
-    if bad := _failed_revision(before, after):
-        failed, reason, message = bad
-        instead = f"; rolled back to revision {newest.restored}" if newest.number != failed.number else ""
-        summary = f"revision {failed.number} of {name} failed{instead}"
+    if failure := _failed_revision(before, after):
+        failed, reason, message = failure
+        rollback_note = (
+            f"; rolled back to revision {newest.restored}" if newest.number != failed.number else ""
+        )
+        summary = f"revision {failed.number} of {name} failed{rollback_note}"
         yield _Alert(
             "RevisionFailed", False, summary, message, since, {"revision": str(failed.number)}, reason
         )
@@ -379,12 +404,16 @@ def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deploy
         yield _Alert("RevisionFailed", True, summary, None, since, {"revision": str(newest.number)})
 
 
-def _vulnerability_alerts(known: Exposure | None, found: Exposure | None, name: str) -> Iterator[_Alert]:
-    """Yield the findings of the image that runs which were not told yet, or that it runs no more."""
-    told = {(one.id, one.package) for one in known.findings} if known else set()
-    new = [one for one in found.findings if (one.id, one.package) not in told] if found else []
-    exposure = found or known
-    if exposure and (new or not found):
+def _vulnerability_alerts(previous: Exposure | None, current: Exposure | None, name: str) -> Iterator[_Alert]:
+    """Yield an alert for new findings in the deployed image, or for their resolution."""
+    reported = {(finding.id, finding.package) for finding in previous.findings} if previous else set()
+    new = (
+        [finding for finding in current.findings if (finding.id, finding.package) not in reported]
+        if current
+        else []
+    )
+    exposure = current or previous
+    if exposure and (new or not current):
         summary = f"the deployed image of {name} has new vulnerabilities: {len(new)}"
         summary = (
             summary if new else f"the deployed image of {name} no longer has the reported vulnerabilities"
@@ -393,21 +422,21 @@ def _vulnerability_alerts(known: Exposure | None, found: Exposure | None, name: 
         yield _Alert("ImageVulnerable", not new, summary, findings, exposure.found_at, image, VULNERABILITIES)
 
 
-def _audit(change: StateChange) -> Iterator[_EventData]:
-    """Yield an audit event for an accepted command; results of builds are no commands."""
+def _audit_events(change: StateChange) -> Iterator[_EventData]:
+    """Yield an audit event for an accepted command. Build results are not commands."""
     event, state = change.event, change.after
-    if event is None or change.parks or isinstance(event, BuildComplete | BuildFailed):
+    if event is None or change.starts_approval or isinstance(event, BuildComplete | BuildFailed):
         return
-    seen = state.find(event.meta)
-    assert seen is not None
+    handled = state.find_handled(event.meta)
+    assert handled is not None
     data = {
-        **named(state),
+        **identity_fields(state),
         "action": event.meta.type.removeprefix(LEGACY).removeprefix(f"{PREFIX}command."),
         "resource": "function",
         "resourceName": str(state.function),
         "user": event.meta.user,
         "reason": event.reason,
-        "details": {"eventId": event.meta.id, "eventType": event.meta.type, "status": seen.status},
+        "details": {"eventId": event.meta.id, "eventType": event.meta.type, "status": handled.status},
         "timestamp": timestamp(change.now),
     }
     yield "notification.audit.change", data, Kind.AUDIT

@@ -1,1 +1,1 @@
-"""Runs: calls that are kept, because they failed, wait or take long."""
+"""Runs: invocations that are recorded because they failed, are waiting or run for a long time."""

@@ -1,18 +1,18 @@
-"""The record of a run: entries that are only added, and the run that they add up to. Pure.
+"""The record of a run: append-only entries, and the run that they fold into. Pure.
 
-    runs/entries/{run}/{time}-{kind}-{pod}.json                             an entry
-    runs/entries/{run}/event                                                the event, as it came
-    runs/functions/{third party}/{parser}/{time}/{run}/{calls}              empty: for a function's list
-    runs/latest/{time}/{third party}/{parser}/{run}/{calls}                 empty: for all functions' list
-    runs/correlated/{correlation id's hash}/{time}/…                        empty: to find it by that id
+    runs/entries/{run}/{time}-{kind}-{pod}.json              an entry
+    runs/entries/{run}/event                                 the original event
+    runs/functions/{tenant}/{parser}/{time}/{run}/{calls}    empty; index by function
+    runs/latest/{time}/{tenant}/{parser}/{run}/{calls}       empty; index of all functions
+    runs/correlated/{hash of correlation ID}/{time}/…        empty; index by correlation ID
 
-Those of durable runs begin with `durable/` instead of `runs/`, and are in the bucket of functions' stacks:
-they may wait for months.
+The keys of durable runs start with `durable/` instead of `runs/`. They are in the bucket of the function
+stacks, because durable runs can wait for months.
 
-A run belongs to a function and an event, which its id is made of: all tries of an event are one run, and
-whoever writes an entry twice changes nothing. In the lists the time counts down, because buckets list keys in
-ascending order; `calls` is the number of failed calls that the key stands for. It has a leading zero if the
-entry is a retry, which earlier releases read as the same number.
+A run's ID is derived from its function and its event. So all attempts for an event are one run, and writing
+an entry is idempotent. Index keys use a reverse timestamp, because buckets list keys in ascending order.
+`calls` is the number of failed invocations that the key represents. It has a leading zero if the entry is a
+retry, which earlier releases read as the same number.
 """
 
 import datetime
@@ -31,12 +31,12 @@ from automation.logs import lines
 from components.manifests.broker import RETRIES, RETRY_SECONDS
 from components.naming import DURABLE_RUNS
 
-# Finds a function's own lines in the stack traces of Python, JavaScript and Go.
+# Finds the frames of a function's own code in Python, JavaScript and Go stack traces.
 
 MAX_FRAMES: Final = 20
 
-CODE: Final = "/app/code/"
-"""Folder of the function's code in its image."""
+CODE_DIRECTORY: Final = "/app/code/"
+"""Directory of the function's code in its image."""
 
 # Stack traces contain error texts, which callers can choose. Every pattern takes linear time, and line
 # numbers have few digits.
@@ -50,11 +50,11 @@ _NODEJS: Final = re.compile(
 )
 _GO: Final = re.compile(r"^(?P<function>\S+)\([^\n(]*\)\n\t(?P<file>\S+):(?P<line>\d{1,9})\b", re.M)
 _GO_MODULE: Final = re.compile(r"^\t(\S{1,300})/knative_lambda/", re.M)
-"""Stacks of Go name files by their modules. The runtime is a package of the function's own."""
+"""Go stack traces name files by module. The runtime is a package in the function's module."""
 
 
 class Frame(NamedTuple):
-    """A place in the function's own code."""
+    """A location in the function's own code."""
 
     file: str
     """Path in the project."""
@@ -62,77 +62,77 @@ class Frame(NamedTuple):
     function: str
 
 
-def own_frames(stack: str) -> tuple[Frame, ...]:
+def user_frames(stack: str) -> tuple[Frame, ...]:
     """Return the frames in the function's own files, the innermost last."""
     if module := _GO_MODULE.search(stack):
-        found = _frames(_GO, stack, f"{module[1]}/")
-        found = [frame for frame in found if not frame.file.startswith("knative_lambda/")]
+        frames = _frames(_GO, stack, f"{module[1]}/")
+        frames = [frame for frame in frames if not frame.file.startswith("knative_lambda/")]
     else:
-        found = _frames(_PYTHON, stack, CODE)
-        if found:
-            return tuple(found[-MAX_FRAMES:])
-        found = _frames(_NODEJS, stack, CODE)
-    return tuple(reversed(found[:MAX_FRAMES]))
+        frames = _frames(_PYTHON, stack, CODE_DIRECTORY)
+        if frames:
+            return tuple(frames[-MAX_FRAMES:])
+        frames = _frames(_NODEJS, stack, CODE_DIRECTORY)
+    return tuple(reversed(frames[:MAX_FRAMES]))
 
 
 def _frames(pattern: re.Pattern[str], stack: str, root: str) -> list[Frame]:
-    """Return the frames in files below a folder, which may itself be anywhere, but for installed packages."""
-    found = []
+    """Return the frames in files under `root`, wherever it is located. Skip installed packages."""
+    frames = []
     for match in pattern.finditer(stack):
-        _, below, file = match["file"].rpartition(root)
-        if below and "node_modules/" not in file:
-            found.append(Frame(file, int(match["line"]), (match["function"] or "").rpartition("/")[2]))
-    return found
+        _, separator, file = match["file"].rpartition(root)
+        if separator and "node_modules/" not in file:
+            frames.append(Frame(file, int(match["line"]), (match["function"] or "").rpartition("/")[2]))
+    return frames
 
 
 ROOTS: Final = ("runs/", DURABLE_RUNS)
 ENTRIES: Final = "entries/"
-OF_FUNCTIONS: Final = "functions/"
+BY_FUNCTION: Final = "functions/"
 LATEST: Final = "latest/"
 
 FAILED: Final = "failed"
-"""Kind of the entry of a failed call, as its pod's log tells."""
-ANSWERED: Final = "answered"
-"""Kind of the entry of a failed call whose sender waited, as the service learnt of it."""
-SENT_AGAIN: Final = "sent-again"
+"""Entry kind: a failed invocation, as reported in its pod's log."""
+FAILURE_RESPONSE: Final = "answered"
+"""Entry kind: a failed synchronous invocation, as observed by the control plane."""
+RESENT: Final = "sent-again"
 SUCCEEDED: Final = "succeeded"
-ASKED: Final = "asked"
-"""Kind of the entry of an event that asks for a run as a Job."""
-BEGUN: Final = "begun"
-"""Kind of the entry of a Job whose turn has come; each try has one."""
+REQUESTED: Final = "asked"
+"""Entry kind: an event requested a run as a Job."""
+STARTED: Final = "begun"
+"""Entry kind: a Job started. Each attempt has one."""
 CANCELLED: Final = "cancelled"
 MOVED: Final = "moved"
-"""Kind of the entry of a durable run that goes on with another revision."""
+"""Entry kind: a durable run continues on another revision."""
 
 WAITING: Final = "waiting"
 RUNNING: Final = "running"
-STATES: Final = (FAILED, SENT_AGAIN, SUCCEEDED, WAITING, RUNNING, CANCELLED)
+STATES: Final = (FAILED, RESENT, SUCCEEDED, WAITING, RUNNING, CANCELLED)
 CALL: Final = "call"
 JOB: Final = "job"
 DURABLE: Final = "durable"
-_STATE_OF_JOB: Final = {
-    ASKED: WAITING,
-    BEGUN: RUNNING,
+_STATE_BY_ENTRY_KIND: Final = {
+    REQUESTED: WAITING,
+    STARTED: RUNNING,
     MOVED: RUNNING,
-    ANSWERED: FAILED,
+    FAILURE_RESPONSE: FAILED,
     SUCCEEDED: SUCCEEDED,
     CANCELLED: CANCELLED,
 }
-_ORDER: Final = tuple(_STATE_OF_JOB)
-_FINAL: Final = ("RUNTIME_ERROR", "VALIDATION_ERROR")
-"""Error classes with which an event is not delivered again."""
-_DIRECT: Final = "io.knative.lambda.invoke.sync"
-"""Type of calls whose sender waits for the answer."""
-_LATE: Final = datetime.timedelta(seconds=15)
+_ENTRY_KIND_ORDER: Final = tuple(_STATE_BY_ENTRY_KIND)
+_NON_RETRYABLE_ERRORS: Final = ("RUNTIME_ERROR", "VALIDATION_ERROR")
+"""Error classes for which an event is not redelivered."""
+_SYNC_EVENT_TYPE: Final = "io.knative.lambda.invoke.sync"
+"""Event type of synchronous invocations."""
+_LOG_DELAY: Final = datetime.timedelta(seconds=15)
 _NOT_FAILED: Final = -1
 _PREVIEW_CHARACTERS: Final = 120
 
-_LATEST: Final = 10**13
-"""Time from which the keys count down, in milliseconds since 1970: the year 2286."""
+_MAX_TIMESTAMP_MS: Final = 10**13
+"""Origin of reverse timestamps, in milliseconds since the Unix epoch (the year 2286)."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Cause:
+class TriggeringEvent:
     """The event of a run."""
 
     id: str
@@ -142,109 +142,113 @@ class Cause:
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Self:
-        """Read an event's attributes, whatever a log has in their place."""
+        """Read an event's attributes from a log record, whatever their types."""
         return cls(**{name: str(event.get(name) or "") for name in cls.__dataclass_fields__})
 
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """What happened at one moment. Fields that do not belong to its kind are empty."""
+    """One step in the history of a run. Fields that do not apply to its kind are empty."""
 
     kind: str
     function: FunctionId
-    event: Cause
+    event: TriggeringEvent
     at: datetime.datetime
     pod: str = ""
     revision: int | None = None
-    """Number of the deployment; None: not known."""
+    """Deployment number. None if unknown."""
     duration_ms: float | None = None
     code: str = ""
     """Error class, such as RUNTIME_ERROR."""
     message: str = ""
     stack: str = ""
     lines: tuple[tuple[int, str], ...] = ()
-    """Log lines of the call: time in nanoseconds since 1970, and text."""
+    """Log lines of the invocation: time in nanoseconds since the Unix epoch, and text."""
     more: int = 0
-    """Further calls that failed in the same seconds and have no record, most of them in the same way."""
+    """Number of other, mostly similar failures in the same seconds that have no entry."""
     correlation_id: str = ""
     trace_id: str = ""
     by: str = ""
-    """Name of the sender; empty: not known."""
+    """Name of the caller. Empty if unknown."""
     result: str = ""
-    """What a Job's handler returned, as JSON text."""
+    """The return value of a Job's handler, as JSON text."""
     cost_usd: float = 0.0
-    """Price of a Job's resources for its time."""
+    """Cost of a Job's resources for its duration."""
     is_durable: bool = False
-    """Whether it belongs to a run of a durable function; not so for what its pods' logs tell."""
+    """Whether it belongs to a durable run. False for entries that come from pod logs."""
     is_repetition: bool = False
-    """Whether a call with its event is known to have failed before: then it counts in nobody's `more`."""
+    """Whether its event is known to have failed before. If so, no entry's `more` counts it."""
     is_attempt: bool = False
-    """Whether the run goes on after this failed call: that of a durable function, whose end has an entry."""
+    """Whether the run continues after this failure. A durable run's end has its own entry."""
 
     @property
     def run_id(self) -> str:
-        """Id of the run that it belongs to."""
+        """ID of the run that it belongs to."""
         return run_id(self.function, self.event.source, self.event.id)
 
     @property
     def key(self) -> str:
         """Key of the entry."""
         name = f"{milliseconds(self.at):013d}-{self.kind}-{self.pod or 'service'}.json"
-        return f"{self.root}{folder(self.run_id)}{name}"
+        return f"{self.root}{entries_prefix(self.run_id)}{name}"
 
     @property
     def root(self) -> str:
-        """Beginning of its keys, one of ROOTS."""
+        """Prefix of its keys, one of ROOTS."""
         return ROOTS[self.is_durable]
 
     @property
     def index_keys(self) -> tuple[str, ...]:
-        """Keys in the lists of the function, of all and of its correlation id, which failed calls have."""
-        listed = self.kind in (FAILED, ANSWERED, ASKED) or (self.is_durable and self.kind == BEGUN)
-        if self.is_attempt or not listed:
+        """Keys in the indexes by function, of all functions, and by correlation ID."""
+        is_indexed = self.kind in (FAILED, FAILURE_RESPONSE, REQUESTED) or (
+            self.is_durable and self.kind == STARTED
+        )
+        if self.is_attempt or not is_indexed:
             return ()
-        down = countdown(self.at)
+        reverse_time = reverse_timestamp(self.at)
         function = f"{self.function.third_party_id}/{self.function.parser_id}"
         failed = f"0{1 + self.more}" if self.is_repetition else 1 + self.more
-        calls = {FAILED: failed, ASKED: _NOT_FAILED, BEGUN: _NOT_FAILED}.get(self.kind, 0)
-        folders = [LATEST, *([model.correlated_folder(self.correlation_id)] if self.correlation_id else [])]
+        calls = {FAILED: failed, REQUESTED: _NOT_FAILED, STARTED: _NOT_FAILED}.get(self.kind, 0)
+        prefixes = [LATEST, *([model.correlated_folder(self.correlation_id)] if self.correlation_id else [])]
         return (
-            f"{self.root}{OF_FUNCTIONS}{function}/{down}/{self.run_id}/{calls}",
-            *(f"{self.root}{each}{down}/{function}/{self.run_id}/{calls}" for each in folders),
+            f"{self.root}{BY_FUNCTION}{function}/{reverse_time}/{self.run_id}/{calls}",
+            *(f"{self.root}{prefix}{reverse_time}/{function}/{self.run_id}/{calls}" for prefix in prefixes),
         )
 
     def dumps(self) -> bytes:
         """Return the entry as JSON."""
         function = [self.function.third_party_id, self.function.parser_id]
         values = vars(self) | {"function": function, "event": vars(self.event)}
-        told = {name: value for name, value in values.items() if value not in ("", None, (), 0)}
-        return json.dumps(told | {"at": self.at.isoformat()}, ensure_ascii=False).encode("utf-8", "replace")
+        non_empty = {name: value for name, value in values.items() if value not in ("", None, (), 0)}
+        return json.dumps(non_empty | {"at": self.at.isoformat()}, ensure_ascii=False).encode(
+            "utf-8", "replace"
+        )
 
     @classmethod
     def loads(cls, text: bytes) -> Self:
         """Read an entry; fields of later versions are ignored."""
-        found: dict[str, Any] = json.loads(text)
-        known = {name: value for name, value in found.items() if name in cls.__dataclass_fields__}
+        document: dict[str, Any] = json.loads(text)
+        known_fields = {name: value for name, value in document.items() if name in cls.__dataclass_fields__}
         return cls(
-            **known
+            **known_fields
             | {
-                "function": FunctionId(*found["function"]),
-                "event": Cause.of(found["event"]),
-                "at": datetime.datetime.fromisoformat(found["at"]),
-                "lines": tuple((at, text) for at, text in found.get("lines", ())),
+                "function": FunctionId(*document["function"]),
+                "event": TriggeringEvent.of(document["event"]),
+                "at": datetime.datetime.fromisoformat(document["at"]),
+                "lines": tuple((at, text) for at, text in document.get("lines", ())),
             }
         )
 
 
-class Listed(NamedTuple):
-    """A run in a list, by one of its entries."""
+class IndexEntry(NamedTuple):
+    """A run in an index, represented by one of its entries."""
 
     at_ms: int
-    """Time of the entry in milliseconds since 1970."""
+    """Time of the entry, in milliseconds since the Unix epoch."""
     function: FunctionId
     run_id: str
     calls: int
-    """Number of failed calls that the entry stands for; below 0: it tells of no failure."""
+    """Number of failed invocations that the entry represents. Negative if it is not a failure."""
     key: str
     """Its key without the root."""
 
@@ -255,38 +259,40 @@ class Listed(NamedTuple):
 
     @classmethod
     def of(cls, key: str) -> Self:
-        """Read a key of any list, without its root."""
-        if key.startswith(OF_FUNCTIONS):
-            third_party, parser, down, run, calls = key.removeprefix(OF_FUNCTIONS).split("/")
+        """Parse an index key without its root."""
+        if key.startswith(BY_FUNCTION):
+            third_party, parser, reverse_time, run, calls = key.removeprefix(BY_FUNCTION).split("/")
         else:
-            down, third_party, parser, run, calls = key.split("/")[-5:]
-        return cls(_LATEST - int(down), FunctionId(third_party, parser), run, int(calls), key)
+            reverse_time, third_party, parser, run, calls = key.split("/")[-5:]
+        return cls(
+            _MAX_TIMESTAMP_MS - int(reverse_time), FunctionId(third_party, parser), run, int(calls), key
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Run:
-    """One event of one function, and what became of it."""
+    """One event of one function, and its outcome."""
 
     id: str
     function: FunctionId
     state: str
     """One of STATES."""
     kind: str = CALL
-    """CALL, JOB for a call in a Job of its own, or DURABLE."""
+    """CALL, JOB for an invocation in its own Job, or DURABLE."""
     entry: Entry
-    """The last failed call, else what is known of the run."""
+    """The last failed invocation, or else the latest information about the run."""
     began_at: datetime.datetime
     ended_at: datetime.datetime
     attempts: int
     more: int
     has_event: bool = False
-    """Whether its event is kept with it."""
+    """Whether its event is stored."""
     history: tuple[Entry, ...] = field(default=())
     """All entries, the oldest first."""
     next_try_at: datetime.datetime | None = None
-    """When the Broker delivers its event again, by itself; None: it does not."""
+    """When the Broker will redeliver its event. None if it will not."""
     data: str = ""
-    """What the handler got, as JSON text, if the call is kept with that."""
+    """The handler's input as JSON text, if it is stored."""
     withholds_data: bool = False
     """Whether it may have data that the reader may not see."""
     known_frames: tuple[Frame, ...] | None = None
@@ -294,8 +300,8 @@ class Run:
 
     @cached_property
     def frames(self) -> tuple[Frame, ...]:
-        """Where in the function's own code it failed, the innermost frame last."""
-        return own_frames(self.entry.stack) if self.known_frames is None else self.known_frames
+        """The frames of the failure in the function's own code, innermost last."""
+        return user_frames(self.entry.stack) if self.known_frames is None else self.known_frames
 
     @property
     def is_redacted(self) -> bool:
@@ -304,32 +310,33 @@ class Run:
 
     @property
     def first_revision(self) -> int | None:
-        """The earliest revision in which it failed; None: not known."""
+        """The earliest revision in which it failed. None if unknown."""
         return min(
-            (one.revision for one in self.history if one.kind == FAILED and one.revision), default=None
+            (entry.revision for entry in self.history if entry.kind == FAILED and entry.revision),
+            default=None,
         )
 
     @property
     def listed_at(self) -> datetime.datetime:
-        """Time of its first key in the lists."""
+        """Time of its first key in the indexes."""
         return max((entry.at for entry in self.history if entry.index_keys), default=self.ended_at)
 
     @property
-    def went_well(self) -> bool:
-        """Whether it is a call that has not failed, as far as is kept."""
-        return self.kind == CALL and [one.kind for one in self.history] == [SUCCEEDED]
+    def succeeded_first_try(self) -> bool:
+        """Whether it is an invocation with no recorded failure."""
+        return self.kind == CALL and [entry.kind for entry in self.history] == [SUCCEEDED]
 
     @property
     def title(self) -> str:
-        """Name for people: the event's subject, else its type."""
+        """Display name: the event's subject, or else its type."""
         return self.entry.event.subject or self.entry.event.type
 
     def as_json(self, *, whole: bool = False) -> dict[str, Any]:
-        """Return it as JSON; with `whole` also stack, log lines and history."""
+        """Return the run as JSON. `whole` adds the stack trace, log lines and history."""
         last = self.entry
         frames = [frame._asdict() for frame in self.frames]
         error: dict[str, Any] = {"code": last.code, "message": last.message, "frames": frames}
-        found: dict[str, Any] = {
+        document: dict[str, Any] = {
             "id": self.id,
             "third_party_id": self.function.third_party_id,
             "parser_id": self.function.parser_id,
@@ -351,152 +358,167 @@ class Run:
             "error": error,
             "correlation_id": last.correlation_id or None,
             "trace_id": last.trace_id or None,
-            "waits_for": [],  # of durable runs, whose journals know it
-            "cost_usd": sum(one.cost_usd for one in self.history) or None,
+            "waits_for": [],  # filled in from the journal for durable runs
+            "cost_usd": sum(entry.cost_usd for entry in self.history) or None,
         }
         if whole:
             error["stack"] = last.stack
-            result = next((one.result for one in reversed(self.history) if one.result), "")
-            found["result"] = untrusted_json.loads_or_text(result) if result else None
-            found["lines"] = [_line(at, text) for at, text in last.lines]
-            found["history"] = [
-                {"at": one.at.isoformat(), "what": one.kind, "revision": one.revision, "by": one.by or None}
-                for one in self.history
+            result = next((entry.result for entry in reversed(self.history) if entry.result), "")
+            document["result"] = untrusted_json.loads_or_text(result) if result else None
+            document["lines"] = [_line_json(at, text) for at, text in last.lines]
+            document["history"] = [
+                {
+                    "at": entry.at.isoformat(),
+                    "what": entry.kind,
+                    "revision": entry.revision,
+                    "by": entry.by or None,
+                }
+                for entry in self.history
             ]
-        return found
+        return document
 
 
 def run_id(function: FunctionId, source: str, event_id: str) -> str:
-    """Return the id of the run of a function for an event."""
-    named = "\n".join((function.third_party_id, function.parser_id, source, event_id))
-    return hashlib.sha256(named.encode("utf-8", "surrogatepass")).hexdigest()[:16]
+    """Return the ID of a function's run for an event."""
+    identity = "\n".join((function.third_party_id, function.parser_id, source, event_id))
+    return hashlib.sha256(identity.encode("utf-8", "surrogatepass")).hexdigest()[:16]
 
 
-def countdown(moment: datetime.datetime) -> str:
-    """Return a time as the keys of lists have it."""
-    return f"{max(0, _LATEST - milliseconds(moment)):014d}"
+def reverse_timestamp(timestamp: datetime.datetime) -> str:
+    """Return a time in the format of index keys, which sorts newest first."""
+    return f"{max(0, _MAX_TIMESTAMP_MS - milliseconds(timestamp)):014d}"
 
 
-def place(run: Run, *, of_one: bool) -> str:
-    """Return how a run's key begins in the list of its function, or in one of several."""
-    return "/".join((countdown(run.listed_at), *([] if of_one else [str(run.function)]), run.id))
+def sort_key(run: Run, *, of_one: bool) -> str:
+    """Return the start of a run's key in its function's index, or in a shared index."""
+    return "/".join((reverse_timestamp(run.listed_at), *([] if of_one else [str(run.function)]), run.id))
 
 
-def folder(run: str) -> str:
-    """Return the folder of a run's entries, without its root."""
+def entries_prefix(run: str) -> str:
+    """Return the key prefix of a run's entries, without its root."""
     return f"{ENTRIES}{run}/"
 
 
 def event_key(run: str) -> str:
     """Return the key of a run's event."""
-    return f"{ROOTS[0]}{folder(run)}event"
+    return f"{ROOTS[0]}{entries_prefix(run)}event"
 
 
 def fold(
     entries: Iterable[Entry], now: datetime.datetime | None = None, *, has_event: bool = False
 ) -> Run | None:
-    """Return the run that entries add up to; None if no call of it has failed."""
+    """Fold entries into a run. Return None for an invocation that never failed."""
     history = sorted(entries, key=lambda entry: (entry.at, entry.kind))
-    if any(entry.kind == ASKED for entry in history):
-        return _job(history)
+    if any(entry.kind == REQUESTED for entry in history):
+        return _fold_job(history)
     if any(entry.is_durable for entry in history):
-        return _durable(history)
+        return _fold_durable(history)
     failed = [entry for entry in history if entry.kind == FAILED]
-    # The service learns of a failure before the pod's log is read, and of some that no log tells.
-    tries = failed or [entry for entry in history if entry.kind == ANSWERED]
-    if not tries:
+    # The control plane sees a failure before the pod's log is read, and some failures are in no log.
+    attempts = failed or [entry for entry in history if entry.kind == FAILURE_RESPONSE]
+    if not attempts:
         return None
-    last = tries[-1]
-    if not last.event.subject and (named := [entry for entry in history if entry.event.subject]):
-        last = replace(last, event=named[-1].event)
-    began = min(entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0) for entry in tries)
-    after = {entry.kind for entry in history if entry.at > last.at}
+    last = attempts[-1]
+    if not last.event.subject and (with_subject := [entry for entry in history if entry.event.subject]):
+        last = replace(last, event=with_subject[-1].event)
+    started_at = min(entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0) for entry in attempts)
+    later_kinds = {entry.kind for entry in history if entry.at > last.at}
     return Run(
         id=last.run_id,
         function=last.function,
-        state=next((state for state in (SUCCEEDED, SENT_AGAIN) if state in after), FAILED),
+        state=next((state for state in (SUCCEEDED, RESENT) if state in later_kinds), FAILED),
         entry=last,
-        began_at=began,
-        ended_at=history[-1].at if SUCCEEDED in after else last.at,
-        attempts=len(tries),
-        more=sum(entry.more for entry in tries),
+        began_at=started_at,
+        ended_at=history[-1].at if SUCCEEDED in later_kinds else last.at,
+        attempts=len(attempts),
+        more=sum(entry.more for entry in attempts),
         has_event=has_event,
         history=tuple(history),
-        next_try_at=None if has_event or now is None else _next_try(history, now),
+        next_try_at=None if has_event or now is None else _next_retry_at(history, now),
     )
 
 
-def _next_try(history: list[Entry], now: datetime.datetime) -> datetime.datetime | None:
-    """Return when the Broker delivers an event again whose last call failed; None: it does not."""
-    again = max((entry.at for entry in history if entry.kind == SENT_AGAIN), default=history[0].at)
-    failed, last = [entry for entry in history if entry.kind == FAILED and entry.at >= again], history[-1]
-    is_final = last.code in ("", *_FINAL) or last.event.type == _DIRECT or len(failed) > RETRIES
+def _next_retry_at(history: list[Entry], now: datetime.datetime) -> datetime.datetime | None:
+    """Return when the Broker will redeliver an event whose last invocation failed, or None."""
+    resent_at = max((entry.at for entry in history if entry.kind == RESENT), default=history[0].at)
+    failed, last = [entry for entry in history if entry.kind == FAILED and entry.at >= resent_at], history[-1]
+    is_final = (
+        last.code in ("", *_NON_RETRYABLE_ERRORS)
+        or last.event.type == _SYNC_EVENT_TYPE
+        or len(failed) > RETRIES
+    )
     if last.kind != FAILED or is_final:
         return None
     at = last.at + datetime.timedelta(seconds=RETRY_SECONDS * 2 ** (len(failed) - 1))
-    # The next call takes as long as this one, and its log a moment to be read.
-    took = datetime.timedelta(milliseconds=last.duration_ms or 0)
-    return at if now < at + 2 * took + _LATE else None
+    # Assume that the retry takes as long as this invocation, plus the delay until its log is read.
+    duration = datetime.timedelta(milliseconds=last.duration_ms or 0)
+    return at if now < at + 2 * duration + _LOG_DELAY else None
 
 
-def _job(history: list[Entry]) -> Run:
-    """Return a run in a Job. What its log tells of a failed try ends it no more than the try before."""
-    asked = next(entry for entry in history if entry.kind == ASKED)
-    begun = {entry.pod: entry.at for entry in history if entry.kind == BEGUN}
+def _fold_job(history: list[Entry]) -> Run:
+    """Fold the entries of a Job run. A failed attempt in its log does not end the run."""
+    request = next(entry for entry in history if entry.kind == REQUESTED)
+    started_at_by_pod = {entry.pod: entry.at for entry in history if entry.kind == STARTED}
 
     def order(entry: Entry) -> tuple[datetime.datetime, int]:
-        # The cluster tells a Job's end by a clock of its own, in whole seconds.
-        return max(entry.at, begun.get(entry.pod, entry.at)), _ORDER.index(entry.kind)
+        # The cluster reports a Job's end by its own clock, in whole seconds.
+        return max(entry.at, started_at_by_pod.get(entry.pod, entry.at)), _ENTRY_KIND_ORDER.index(entry.kind)
 
-    moments = sorted((entry for entry in history if entry.kind in _STATE_OF_JOB), key=order)
-    state, last = _STATE_OF_JOB[moments[-1].kind], moments[-1]
-    if state == FAILED and (told := [entry for entry in history if entry.kind == FAILED]):
-        # The log has the stack and the lines, the Job's end the last word on why.
-        last = replace(told[-1], message=last.message or told[-1].message, code=last.code or told[-1].code)
+    transitions = sorted((entry for entry in history if entry.kind in _STATE_BY_ENTRY_KIND), key=order)
+    state, last = _STATE_BY_ENTRY_KIND[transitions[-1].kind], transitions[-1]
+    if state == FAILED and (logged_failures := [entry for entry in history if entry.kind == FAILED]):
+        # The log has the stack trace and the lines. The Job's end has the authoritative reason.
+        last = replace(
+            logged_failures[-1],
+            message=last.message or logged_failures[-1].message,
+            code=last.code or logged_failures[-1].code,
+        )
     return Run(
-        id=asked.run_id,
-        function=asked.function,
+        id=request.run_id,
+        function=request.function,
         state=state,
         kind=JOB,
-        entry=replace(last, event=asked.event, revision=last.revision or asked.revision),
-        began_at=next((entry.at for entry in history if entry.kind == BEGUN), asked.at),
-        ended_at=order(moments[-1])[0],
-        attempts=sum(entry.kind == BEGUN for entry in history),
+        entry=replace(last, event=request.event, revision=last.revision or request.revision),
+        began_at=next((entry.at for entry in history if entry.kind == STARTED), request.at),
+        ended_at=order(transitions[-1])[0],
+        attempts=sum(entry.kind == STARTED for entry in history),
         more=0,
         has_event=True,
         history=tuple(history),
     )
 
 
-def _durable(history: list[Entry]) -> Run:
-    """Return a durable run. Calls of its handler may fail, as their logs tell, and the run goes on."""
-    own = [entry for entry in history if entry.is_durable]
-    begun, last = own[0], own[-1]
-    state = _STATE_OF_JOB[last.kind]
-    if state == FAILED and (told := [entry for entry in history if entry.kind == FAILED]):
-        last = replace(told[-1], message=last.message, code=last.code)
-    took = None if last is begun else (own[-1].at - begun.at).total_seconds() * 1000
+def _fold_durable(history: list[Entry]) -> Run:
+    """Fold the entries of a durable run. The run continues when an invocation of its handler fails."""
+    durable_entries = [entry for entry in history if entry.is_durable]
+    first, last = durable_entries[0], durable_entries[-1]
+    state = _STATE_BY_ENTRY_KIND[last.kind]
+    if state == FAILED and (logged_failures := [entry for entry in history if entry.kind == FAILED]):
+        last = replace(logged_failures[-1], message=last.message, code=last.code)
+    duration_ms = None if last is first else (durable_entries[-1].at - first.at).total_seconds() * 1000
     return Run(
-        id=begun.run_id,
-        function=begun.function,
+        id=first.run_id,
+        function=first.function,
         state=state,
         kind=DURABLE,
-        entry=replace(last, event=begun.event, revision=own[-1].revision, duration_ms=took),
-        began_at=begun.at,
-        ended_at=own[-1].at,
+        entry=replace(
+            last, event=first.event, revision=durable_entries[-1].revision, duration_ms=duration_ms
+        ),
+        began_at=first.at,
+        ended_at=durable_entries[-1].at,
         attempts=1,
         more=0,
         has_event=True,
-        history=tuple(own),
+        history=tuple(durable_entries),
     )
 
 
-def _line(at: int, text: str) -> Mapping[str, Any]:
+def _line_json(at: int, text: str) -> Mapping[str, Any]:
     """Return a log line as JSON; the runtimes' own lines are JSON with level and message."""
-    message, moment = lines.read(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
-    return {"time": moment.isoformat(), "level": message.level, "text": message.text}
+    message, timestamp = lines.parse_message(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
+    return {"time": timestamp.isoformat(), "level": message.level, "text": message.text}
 
 
-def milliseconds(moment: datetime.datetime) -> int:
-    """Return a time in milliseconds since 1970."""
-    return int(moment.timestamp() * 1000)
+def milliseconds(timestamp: datetime.datetime) -> int:
+    """Return a time in milliseconds since the Unix epoch."""
+    return int(timestamp.timestamp() * 1000)

@@ -1,9 +1,9 @@
 """JSON Schemas (2020-12) of the events' `data`, one file per type and version.
 
-`{type}/{version}.json` is for senders. `definitions.json` has the common parts. `document` returns a schema
-with all definitions that it refers to, because some tools do not follow references.
+`{type}/{version}.json` is for clients. `definitions.json` has the shared definitions. `document` returns a
+schema with all referenced definitions inlined, because some tools do not follow references.
 
-The parser does not use the schemas, because its error messages have the remedy and a validator's only a
+The parser does not use the schemas, because its error messages include a remedy and a validator's only name a
 pattern. It accepts more: other spellings of names, and `null` for absent fields. It also rejects errors that
 a schema cannot express: a digest that differs from the image's, a key with too many bytes, a request above
 its limit.
@@ -20,36 +20,36 @@ FOLDER: Final = Path(__file__).parent
 PATH: Final = "/schemas"
 """Path of the list of schemas. Each schema is below it, by type and version."""
 
-_SHARED: Final = "#/$defs/"
+_DEFINITIONS_PREFIX: Final = "#/$defs/"
 
 
 def path(event_type: str, version: str | None = None) -> str:
-    """Return the path of a schema, `/schemas/{type}/{version}`. Without a version: of the latest one."""
+    """Return the path of a schema, `/schemas/{type}/{version}`. The default is the latest version."""
     return f"{PATH}/{event_type}/{version or TYPES[event_type].latest}"
 
 
 def uri(event_type: str) -> str:
-    """Return the `dataschema` of an event of ours: the path without the service's address, which differs.
+    """Return the `dataschema` of a platform event. It omits the host, which differs by environment.
 
-    The scheme is a private one, as RFC 7595 has them (3.8): an attribute has to be an absolute URI.
+    The attribute must be an absolute URI, so it uses a private scheme (RFC 7595, section 3.8).
     """
     return f"io.knative.lambda:{path(event_type)}"
 
 
 @functools.cache
 def document(event_type: str, version: str) -> dict[str, Any]:
-    """Return the schema of a type's data; not to be changed. Raises KeyError when there is none.
+    """Return the schema of a type's data. Do not modify it. Raises KeyError if there is none.
 
-    `$id` is the path, to be resolved against the address that the document came from.
+    `$id` is the path, which is resolved against the URL that served the document.
     """
     if version not in TYPES[event_type].versions:
         raise KeyError(version)
     schema = _read(f"{event_type}/{version}.json")
-    return {"$schema": schema.pop("$schema"), "$id": path(event_type, version), **_resolved(schema)}
+    return {"$schema": schema.pop("$schema"), "$id": path(event_type, version), **_inline_references(schema)}
 
 
 @functools.cache
-def _shared() -> dict[str, Any]:
+def _shared_definitions() -> dict[str, Any]:
     definitions: dict[str, Any] = _read("definitions.json")["$defs"]
     return definitions
 
@@ -59,15 +59,19 @@ def _read(name: str) -> dict[str, Any]:
     return content
 
 
-def _resolved(node: Any) -> Any:
+def _inline_references(node: Any) -> Any:
     """Return a copy with each reference to a shared definition replaced by the definition."""
     if isinstance(node, list):
-        return [_resolved(item) for item in node]
+        return [_inline_references(item) for item in node]
     if not isinstance(node, dict):
         return node
-    beside = {name: _resolved(value) for name, value in node.items() if name != "$ref"}
+    siblings = {name: _inline_references(value) for name, value in node.items() if name != "$ref"}
     if "$ref" not in node:
-        return beside
-    meant = _resolved(_shared()[node["$ref"].partition(_SHARED)[2]])
-    clash = meant.keys() & beside.keys() - {"title", "description"}
-    return {**beside, "allOf": [meant, *beside.get("allOf", [])]} if clash else {**meant, **beside}
+        return siblings
+    definition = _inline_references(_shared_definitions()[node["$ref"].partition(_DEFINITIONS_PREFIX)[2]])
+    clash = definition.keys() & siblings.keys() - {"title", "description"}
+    return (
+        {**siblings, "allOf": [definition, *siblings.get("allOf", [])]}
+        if clash
+        else {**definition, **siblings}
+    )

@@ -1,7 +1,8 @@
-"""A parser's files in a store: listed first, and read on demand.
+"""A function's source files in a store, listed first and read on demand.
 
-Only a few small files are read whole, to find the language and the dependencies. The others are streamed, so
-memory does not grow with the size of the source. Limits are checked on the listing, before any file is read.
+Only a few small files are read in full, to detect the language and the dependencies. The others are streamed,
+so memory use does not grow with the size of the source. Limits are checked on the listing, before any file is
+read.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -11,8 +12,8 @@ from typing import Final
 from automation.errors import InvalidEvent
 from automation.source.limits import MAX_TEXT_BYTES
 
-PIECE_BYTES: Final = 1024 * 1024
-"""Maximum size of one piece of a file."""
+CHUNK_BYTES: Final = 1024 * 1024
+"""Maximum size of one chunk of a file."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,21 +31,23 @@ class Member:
 
 
 Opener = Callable[[Sequence[Member]], Iterator[Iterable[bytes]]]
-"""Returns the contents of these members in their order, each in pieces. Each content has to be read to its
-end before the next. Raises the errors of SourceStore.read during iteration."""
+"""Returns the contents of the members in order, each in chunks.
+
+Read each content to its end before the next. Raises the errors of SourceStore.read during iteration.
+"""
 
 
 @dataclass(frozen=True, eq=False)
 class Code(Mapping[str, bytes]):
-    """The files of one source by path. Access as a mapping reads and keeps whole files: small ones only.
+    """The files of one source, by path. Not thread-safe.
 
-    Not thread-safe.
+    Mapping access reads and caches whole files, so use it only for small files.
     """
 
     members: Mapping[str, Member]
     opener: Opener
     held: dict[str, bytes] = field(default_factory=dict)
-    """Files that were read whole."""
+    """Cache of the files that were read in full."""
 
     @property
     def sizes(self) -> dict[str, int]:
@@ -73,29 +76,29 @@ class Code(Mapping[str, bytes]):
         return len(self.members)
 
     def head(self, path: str) -> bytes:
-        """Return the first piece of a file; a small file is kept. Raises the store's errors."""
+        """Return the first chunk of a file. A small file is cached. Raises the store's errors."""
         member = self.members[path]
-        if path in self.held or member.size <= PIECE_BYTES:
+        if path in self.held or member.size <= CHUNK_BYTES:
             return self[path]
         return next(iter(next(self.opener([member]))), b"")
 
     def text(self, path: str) -> str:
-        """Return the first piece of a file as text, to be searched; empty if there is no such file."""
+        """Return the first chunk of a file as text, for searching. Empty if there is no such file."""
         return self.head(path).decode("utf-8", "replace") if path in self else ""
 
     def stream(self) -> Iterator[Iterable[bytes]]:
-        """Return all contents in the order of paths, each in pieces to be read to the end before the next."""
+        """Yield all contents in path order, in chunks. Read each to its end before the next."""
         paths = sorted(self.members)
-        opened = self.opener([self.members[path] for path in paths if path not in self.held])
+        contents = self.opener([self.members[path] for path in paths if path not in self.held])
         for path in paths:
-            yield (self.held[path],) if path in self.held else next(opened)
+            yield (self.held[path],) if path in self.held else next(contents)
 
     def with_file(self, path: str, data: bytes) -> "Code":
         """Return the source with one more file."""
         members = {**self.members, path: Member(size=len(data), place=path)}
         return Code(members, self.opener, {**self.held, path: data})
 
-    def chosen(self, paths: Mapping[str, str]) -> "Code":
+    def subset(self, paths: Mapping[str, str]) -> "Code":
         """Return a source with some of the files; `paths` maps new paths to old ones."""
         members = {new: self.members[old] for new, old in paths.items()}
         return Code(
@@ -103,7 +106,9 @@ class Code(Mapping[str, bytes]):
         )
 
 
-def held(files: Mapping[str, bytes]) -> Code:
+def in_memory(files: Mapping[str, bytes]) -> Code:
     """Return a source whose files are in memory."""
     members = {path: Member(size=len(data), place=path) for path, data in files.items()}
-    return Code(members, lambda wanted: iter([(files[member.place],) for member in wanted]), dict(files))
+    return Code(
+        members, lambda requested: iter([(files[member.place],) for member in requested]), dict(files)
+    )

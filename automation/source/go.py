@@ -1,7 +1,7 @@
-"""Builds functions in Go: compiler version, modules, the generated `func main`, and the Dockerfile. Pure.
+"""Builds Go functions: compiler version, modules, the generated `func main` and the Dockerfile.
 
-Go itself reads the project, in the build. Here the files are read only to choose the image, to download
-modules before the code is copied, and to write the `func main` that calls the handler.
+Go itself reads the project during the build. This module reads the files only to choose the image, to
+download modules before the code is copied, and to generate the `func main` that calls the handler. Pure.
 """
 
 import posixpath
@@ -13,28 +13,40 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from automation.source import language_versions
-from automation.source.handler_code import GO_LISTENS, GO_PROGRAM
-from automation.source.handler_files import GO_NAMES, GO_TEXT, InvalidManifest, text_of, within
-from automation.source.language_versions import IMAGE, Toolchain, checked, end, with_version
+from automation.source.handler_code import GO_LISTEN_CALL, GO_PROGRAM
+from automation.source.handler_files import (
+    GO_NAMES,
+    GO_STRINGS_AND_COMMENTS,
+    InvalidManifest,
+    read_text,
+    resolve_reference,
+)
+from automation.source.language_versions import (
+    IMAGE,
+    Toolchain,
+    final_instructions,
+    require_match,
+    with_version,
+)
 from automation.source.languages import GO
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY
 
-# Finds in a Dockerfile how a program is compiled of the code, which is all that changed code needs.
+# Extracts the compilation steps from a Dockerfile. A code change needs only these steps.
 
 BUILD_FOLDER: Final = "/build"
-"""Folder in which the compiler's stage works."""
+"""Working directory of the compiler stage."""
 COMPILER_FOLDERS: Final = ("GOROOT", "GOCACHE", "GOMODCACHE")
-"""Variables of Go that name the folders of the compiler, of what it has compiled, and of modules."""
-PACKED: Final = "compiler"
-"""Folder in a build's output, for archives by these names. It is there if they are wanted."""
-WHOLE: Final = "whole"
-"""File in it that says that the archives are complete."""
+"""Go variables that name the directories of the compiler, the build cache and the module cache."""
+COMPILER_ARCHIVES_FOLDER: Final = "compiler"
+"""Folder in a build's output for the archives of those directories. It exists if they are wanted."""
+COMPLETION_MARKER: Final = "whole"
+"""File in that folder that marks the archives as complete."""
 
-_CODE: Final = "COPY code ./code"
-_PROGRAM: Final = re.compile(rf"COPY --from=build {BUILD_FOLDER}/(\S+) \./\S+")
-_ONLY_SAVES_TIME: Final = " || true"
-"""Ends commands that compile packages earlier, for the cache of layers."""
+_COPY_CODE: Final = "COPY code ./code"
+_COPY_PROGRAM: Final = re.compile(rf"COPY --from=build {BUILD_FOLDER}/(\S+) \./\S+")
+_CACHE_WARMUP_SUFFIX: Final = " || true"
+"""Ends commands that precompile packages only to warm the layer cache."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,10 +58,10 @@ class Compilation:
     image: tuple[str, ...]
     """Instructions of the image's stage, without the program."""
     copies: tuple[tuple[str, str], ...]
-    """What is copied, and where to below `BUILD_FOLDER`: the code first."""
+    """Copy sources and their targets under `BUILD_FOLDER`, starting with the code."""
     command: str
     program: str
-    """Path of the program that the command leaves, relative to `BUILD_FOLDER`."""
+    """Path of the program that the command produces, relative to `BUILD_FOLDER`."""
 
     @property
     def variables(self) -> Mapping[str, str]:
@@ -58,21 +70,21 @@ class Compilation:
         return dict(word.split("=", 1) for line in settings for word in shlex.split(line))
 
 
-def compilation_of(dockerfile: str) -> Compilation | None:
-    """Return how a Dockerfile compiles the code; None if it does more with it, or nothing."""
+def parse_compilation(dockerfile: str) -> Compilation | None:
+    """Return how a Dockerfile compiles the code; None if it does anything else with it."""
     lines = dockerfile.splitlines()
     stages = [number for number, line in enumerate(lines) if line.startswith("FROM ")]
-    if len(stages) != 2 or _CODE not in lines[: stages[1]]:
+    if len(stages) != 2 or _COPY_CODE not in lines[: stages[1]]:
         return None
-    code = lines.index(_CODE)
-    below, (*copies, command), image = lines[:code], lines[code : stages[1]], lines[stages[1] :]
-    programs = [found[1] for line in image if (found := _PROGRAM.fullmatch(line))]
+    code = lines.index(_COPY_CODE)
+    setup, (*copies, command), image = lines[:code], lines[code : stages[1]], lines[stages[1] :]
+    programs = [match[1] for line in image if (match := _COPY_PROGRAM.fullmatch(line))]
     only_copied = all(line.startswith("COPY ") for line in copies) and command.startswith("RUN ")
     if len(programs) != 1 or not only_copied:
         return None
     return Compilation(
-        below=tuple(line for line in below if not line.endswith(_ONLY_SAVES_TIME)),
-        image=tuple(line for line in image if not _PROGRAM.fullmatch(line)),
+        below=tuple(line for line in setup if not line.endswith(_CACHE_WARMUP_SUFFIX)),
+        image=tuple(line for line in image if not _COPY_PROGRAM.fullmatch(line)),
         copies=tuple((source, target) for _, source, target in map(str.split, copies)),
         command=command.removeprefix("RUN "),
         program=programs[0],
@@ -86,7 +98,7 @@ GO_MOD: Final = f"module parser\n\ngo {GO.versions[0]}\n".encode()
 """Default go.mod, for a folder that needs only the standard library."""
 
 GO_FOLDER: Final = "knative_lambda"
-"""Folder with the wrapper that the build adds to the project; in the image, the name of the program.
+"""Folder with the wrapper that the build adds to the project, and the program's name in the image.
 
 The wrapper is a package of the project's own module. In a workspace, or behind a `replace`, Go would ignore
 the project's vendor folder or go.work.
@@ -98,34 +110,34 @@ GO_MAIN: Final = "knative_lambda_main.go"
 _GENERATED: Final = "// Code generated by Knative Lambda. DO NOT EDIT.\n\n"
 
 FLAGS: Final = "-buildvcs=false -trimpath -tags=timetzdata -gcflags=all=-dwarf=false"
-"""For all of Go's commands.
+"""Flags for all Go commands.
 
-Programs are linked without debug information. So no package is compiled with it either, which saves a fifth
-of a first build's time, and a quarter of the cached layers.
+Programs are linked without debug information, so packages are compiled without it too. That saves a fifth of
+a first build's time and a quarter of the cached layers.
 """
 
-_ASIDE: Final = (
+_MOVE_TOOLCHAIN: Final = (
     "{ case $(readlink /proc/$PPID/exe) in /kaniko/*) "
     "mkdir /kaniko/done && mv $(go env GOROOT GOCACHE GOMODCACHE) /kaniko/done;; esac || true; }"
 )
-"""Ends the last command of the compiler's stage: moves Go to the folder that Kaniko leaves alone.
+"""Ends the compiler stage's last command by moving Go to the folder that Kaniko ignores.
 
-Kaniko then need not delete it before the next stage, which can take 10 seconds on disks that are told of each
-freed block (`discard`). Nor does it push Go's cache again, where Go gives all that it uses a new time once an
-hour. Only commands that Kaniko itself has started do so: others, such as those of the local platform, may run
-on a Go that is still needed.
+Kaniko then does not delete it before the next stage, which can take 10 seconds on disks mounted with
+`discard`. It also does not push Go's cache again, in which Go updates the times of used files once an hour.
+The move happens only in commands that Kaniko started. Other builders, such as the local platform's, may still
+need their Go installation.
 """
 
-_PACK: Final = (
-    f"{{ [ ! -d {OUTPUT_FOLDER}/{PACKED} ] || ({{go}} build ./{GO_FOLDER} && cd {OUTPUT_FOLDER}/{PACKED}"
+_ARCHIVE_TOOLCHAIN: Final = (
+    f"{{ [ ! -d {OUTPUT_FOLDER}/{COMPILER_ARCHIVES_FOLDER} ] || ({{go}} build ./{GO_FOLDER} && cd {OUTPUT_FOLDER}/{COMPILER_ARCHIVES_FOLDER}"
     f" && for name in {' '.join(COMPILER_FOLDERS)}; do"
     " folder=$(go env $name) && mkdir -p $folder && tar cf $name -C $folder . || exit; done"
-    f" && touch {WHOLE}) 2>/dev/null || true; }}"
+    f" && touch {COMPLETION_MARKER}) 2>/dev/null || true; }}"
 )
-"""Packs Go and its caches where `adapters.compiler_cache` wants them: with the wrapper, without the code."""
+"""Archives Go and its caches for `adapters.compiler_cache`, with the wrapper but not the code."""
 
 _MANIFESTS: Final = ("go.mod", "go.sum", "go.work", "go.work.sum")
-_MARK: Final = b"\xef\xbb\xbf"
+_UTF8_BOM: Final = b"\xef\xbb\xbf"
 
 _PATH: Final = re.compile(r"[A-Za-z0-9_.][A-Za-z0-9._~/-]{0,254}")
 _HANDLER: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_./-]{0,254}", re.ASCII)
@@ -134,14 +146,14 @@ _FOLDER: Final = re.compile(r"\.{0,2}/|\.{1,2}$|[A-Za-z]:/")
 _VERSION: Final = re.compile(r"(?:go)?(\d+\.\d+)")
 
 _CONSTRAINT: Final = re.compile(r"^//go:build[ \t]+([^\r\n]+)", re.MULTILINE)
-_TRUE: Final = re.compile(r"linux|unix|amd64|arm64|gc|timetzdata|go1\.\d+")
+_ENABLED_BUILD_TAGS: Final = re.compile(r"linux|unix|amd64|arm64|gc|timetzdata|go1\.\d+")
 _IMPORT: Final = re.compile(r'^import\b[^"(\n]*(?:"([^"\n]+)"|\(([^)]*)\)?)', re.MULTILINE)
-_IMPORTED: Final = re.compile(r'^[^"/\n]*"([^"\n]+)"', re.MULTILINE)
+_IMPORT_SPEC: Final = re.compile(r'^[^"/\n]*"([^"\n]+)"', re.MULTILINE)
 _PACKAGE: Final = re.compile(r"^[ \t]*package[ \t]+([A-Za-z_][A-Za-z0-9_]*)", re.MULTILINE)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Place:
+class HandlerLocation:
     """Location of the handler in a project."""
 
     module: str = "."
@@ -151,7 +163,7 @@ class Place:
     workspace: str = ""
     """Folder of the go.work that lists the module; empty: none."""
 
-    def within(self, name: str) -> str:
+    def path_of(self, name: str) -> str:
         """Return the path of a file or folder of the module."""
         return posixpath.normpath(f"{self.module}/{name}")
 
@@ -165,7 +177,7 @@ class Dependencies:
     install: bool = False
     """Whether there are dependencies to install."""
     local: bool = False
-    """Whether they point to files of the folder, so that the code has to be copied first."""
+    """Whether they refer to local files, so that the code must be copied first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -181,7 +193,7 @@ class GoProgram:
     imports: frozenset[str] = frozenset()
     """Packages that the parser's package imports."""
     changed: Mapping[str, str] = field(default_factory=dict)
-    """Files of that package, by name, that are compiled in the place of its own."""
+    """Files of that package, by name, that are compiled instead of the originals."""
 
     @property
     def generated(self) -> dict[str, bytes]:
@@ -189,80 +201,86 @@ class GoProgram:
         return {name: text.encode() for name, text in {GO_MAIN: self.main, **self.changed}.items()}
 
 
-def files(
+def generate_files(
     code: Mapping[str, bytes], tools: Toolchain, entry: str, named: str = "", folder: str = ""
 ) -> tuple[str, dict[str, bytes]]:
     """Return the handler's name and the generated files for an entry file.
 
-    `named` is the handler in the event, if there is one. The program runs in `folder`, the function's in the
-    code of a monorepo. Raises InvalidManifest.
+    `named` is the handler in the event, if any. The program runs in `folder`, the function's folder in a
+    monorepo. Raises InvalidManifest.
     """
-    place = place_of(code, entry)
-    called = program(code, entry, named)
+    location = locate_handler(code, entry)
+    go_program = program(code, entry, named)
     module = posixpath.relpath(entry, folder or ".").removesuffix(".go")
-    handler = named or f"{module}.{called.handler}"
-    mended = {f"modules/{path}": data for path, data in _mended(code).items()}
-    required = dependencies(code, place)
+    handler = named or f"{module}.{go_program.handler}"
+    normalized = {f"modules/{path}": data for path, data in _normalized_manifests(code).items()}
+    required = dependencies(code, location)
     text = dockerfile(
-        _compiler(code, place, tools),
+        _select_compiler(code, location, tools),
         handler,
         required,
-        in_code=called.in_code,
-        place=place,
-        mended=bool(mended),
+        in_code=go_program.in_code,
+        place=location,
+        mended=bool(normalized),
         folder=folder,
-        compiled=_required(code, place, called.imports),
+        compiled=_third_party_packages(code, location, go_program.imports),
     )
-    generated = {f"generated/{name}": data for name, data in called.generated.items()}
-    return handler, {"Dockerfile": text.encode(), **generated, **mended}
+    generated = {f"generated/{name}": data for name, data in go_program.generated.items()}
+    return handler, {"Dockerfile": text.encode(), **generated, **normalized}
 
 
-def place_of(code: Mapping[str, bytes], entry: str) -> Place:
+def locate_handler(code: Mapping[str, bytes], entry: str) -> HandlerLocation:
     """Return the location of a file: the module of the nearest go.mod, as in Go. Raises InvalidManifest."""
     folders = [str(folder) for folder in PurePosixPath(entry).parents]
-    module = next((each for each in folders if posixpath.normpath(f"{each}/go.mod") in code), ".")
-    work = next((each for each in folders if posixpath.normpath(f"{each}/go.work") in code), "")
+    module = next((folder for folder in folders if posixpath.normpath(f"{folder}/go.mod") in code), ".")
+    work = next((folder for folder in folders if posixpath.normpath(f"{folder}/go.work") in code), "")
     listed = [words[1] for words in _directives(code, f"{work}/go.work") if words[0] == "use"] if work else []
     used = module in {posixpath.normpath(f"{work}/{path}") for path in listed}
     package = posixpath.relpath(folders[0], module)
-    return Place(module=module, package=package, workspace=work if used else "")
+    return HandlerLocation(module=module, package=package, workspace=work if used else "")
 
 
-def dependencies(code: Mapping[str, bytes], place: Place = Place()) -> Dependencies:
+def dependencies(code: Mapping[str, bytes], location: HandlerLocation = HandlerLocation()) -> Dependencies:
     """Return the dependencies of the module or its workspace. Raises InvalidManifest."""
     manifests = _manifests(code)
-    if posixpath.normpath(f"{place.workspace or place.module}/vendor/modules.txt") in code:
+    if posixpath.normpath(f"{location.workspace or location.module}/vendor/modules.txt") in code:
         return Dependencies(manifests=manifests)
-    read = [place.within("go.mod")]
-    if place.workspace:
-        read = [path for path in manifests if not path.endswith(".sum")]
-    lines = [(path, words) for path in read for words in _directives(code, path)]
-    folders = [found for path, words in lines if (found := _folder(path, words))]
+    paths = [location.path_of("go.mod")]
+    if location.workspace:
+        paths = [path for path in manifests if not path.endswith(".sum")]
+    lines = [(path, words) for path in paths for words in _directives(code, path)]
+    folders = [local_folder for path, words in lines if (local_folder := _resolve_folder(path, words))]
     install = any(words[0] == "require" for _, words in lines)
     if install and not folders and not any(path.endswith(".sum") for path in manifests):
         raise InvalidManifest("go.mod requires modules but there is no go.sum; run `go mod tidy` and add it")
     # Modules are downloaded with only the manifests copied, unless these may not be enough.
-    whole = all(f"{folder}/go.mod" in manifests or folder == "." for folder in folders)
-    local = not whole or bool(_mended(code)) or not all(map(_PATH.fullmatch, manifests))
+    manifests_suffice = all(f"{folder}/go.mod" in manifests or folder == "." for folder in folders)
+    local = (
+        not manifests_suffice or bool(_normalized_manifests(code)) or not all(map(_PATH.fullmatch, manifests))
+    )
     return Dependencies(manifests=manifests, install=install, local=local)
 
 
-def _required(code: Mapping[str, bytes], place: Place, imports: Iterable[str]) -> list[str]:
-    """Return those of these packages that are in modules which go.mod requires. Raises InvalidManifest."""
-    lines = _directives(code, place.within("go.mod"))
+def _third_party_packages(
+    code: Mapping[str, bytes], location: HandlerLocation, imports: Iterable[str]
+) -> list[str]:
+    """Return the packages that belong to modules that go.mod requires. Raises InvalidManifest."""
+    lines = _directives(code, location.path_of("go.mod"))
     modules = tuple(f"{words[1]}/" for words in lines if words[0] == "require" and len(words) > 2)
-    return sorted(each for each in imports if f"{each}/".startswith(modules) and _PATH.fullmatch(each))
+    return sorted(
+        package for package in imports if f"{package}/".startswith(modules) and _PATH.fullmatch(package)
+    )
 
 
 def imports_of(text: str) -> set[str]:
     """Return the packages that a file imports."""
-    found = _IMPORT.findall(text)
-    return {one for one, _ in found if one} | {
-        each for _, block in found for each in _IMPORTED.findall(block)
+    matches = _IMPORT.findall(text)
+    return {single for single, _ in matches if single} | {
+        package for _, block in matches for package in _IMPORT_SPEC.findall(block)
     }
 
 
-def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram:
+def program(code: Mapping[str, bytes], entry: str, handler_name: str = "") -> GoProgram:
     """Return how the handler is called, with the generated `func main`. Raises InvalidManifest."""
     folder = posixpath.dirname(entry)
     package_files = (
@@ -270,13 +288,15 @@ def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram
         for path in code
         if path.endswith(".go") and posixpath.dirname(path) == folder and not path.endswith("_test.go")
     )
-    texts = {path: text_of(code, path) for path in package_files}
+    texts = {path: read_text(code, path) for path in package_files}
     sources = {
-        path: GO_TEXT.sub("", text) for path, text in texts.items() if path == entry or _is_built(text)
+        path: GO_STRINGS_AND_COMMENTS.sub("", text)
+        for path, text in texts.items()
+        if path == entry or _is_built(text)
     }
     imports = {path: imports_of(texts[path]) for path in sources}
-    for path, found in imports.items():
-        if any(one.startswith(_DURABLE_SDK) for one in found):
+    for path, packages in imports.items():
+        if any(imported.startswith(_DURABLE_SDK) for imported in packages):
             raise InvalidManifest(
                 f"{path} imports the AWS durable execution SDK for Go, which is not supported yet; write "
                 "durable functions in Python, JavaScript or TypeScript"
@@ -285,37 +305,39 @@ def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram
     if package is None:
         raise InvalidManifest(f"{entry} has no package clause; start it with `package parser`")
     in_code = package[1] == "main"
-    place, name = place_of(code, entry), named.rpartition(".")[2]
-    _refuse_taken(code, {GO_FOLDER, place.within(GO_FOLDER), posixpath.join(folder, GO_MAIN)})
-    listening = {path: texts[path] for path, text in sources.items() if GO_LISTENS.search(text)}
-    if in_code and listening and name in ("", GO_PROGRAM) and _has(sources.values(), "main"):
-        return _server(module_of(code, place.within("go.mod")), listening, imports)
-    handler = _handler(sources.values(), entry, name, exported=not in_code)
-    if in_code and _has(sources.values(), "main"):
+    location, name = locate_handler(code, entry), handler_name.rpartition(".")[2]
+    _reject_reserved_names(code, {GO_FOLDER, location.path_of(GO_FOLDER), posixpath.join(folder, GO_MAIN)})
+    listening = {path: texts[path] for path, text in sources.items() if GO_LISTEN_CALL.search(text)}
+    if in_code and listening and name in ("", GO_PROGRAM) and _declares(sources.values(), "main"):
+        return _server_program(module_path(code, location.path_of("go.mod")), listening, imports)
+    handler = _find_handler(sources.values(), entry, name, exported=not in_code)
+    if in_code and _declares(sources.values(), "main"):
         raise InvalidManifest(
             f"func main conflicts with the runtime wrapper's main function; remove it and keep {handler}"
         )
     return GoProgram(
         handler=handler,
         in_code=in_code,
-        main=_main(code, place, handler, in_code),
+        main=_generate_main(code, location, handler, in_code),
         imports=frozenset().union(*imports.values()),
     )
 
 
-def _server(module: str, listening: Mapping[str, str], imports: Mapping[str, set[str]]) -> GoProgram:
-    """Return a program that keeps its `func main`, and gives the wrapper its handler in place of listening.
+def _server_program(module: str, listening: Mapping[str, str], imports: Mapping[str, set[str]]) -> GoProgram:
+    """Return a program that keeps its `func main` and passes its handler to the wrapper.
 
-    Lines keep their numbers, and net/http stays in use.
+    The call replaces the one that listens. Line numbers are preserved, and net/http stays in use.
     """
     serve, wrapper = f"{GO_FOLDER}_serve", f"{GO_FOLDER}_wrapper"
 
-    def replaced(found: re.Match[str]) -> str:
-        if found["server"]:
-            return f'{serve}(nil)("", {found["server"]}.Handler)'
-        return f"{serve}({found[0]})" if found["listens"] else found[0]
+    def replace_call(match: re.Match[str]) -> str:
+        if match["server"]:
+            return f'{serve}(nil)("", {match["server"]}.Handler)'
+        return f"{serve}({match[0]})" if match["listens"] else match[0]
 
-    outside_texts = re.compile(f"{GO_TEXT.pattern}|(?P<listens>{GO_LISTENS.pattern})", re.DOTALL)
+    listen_calls = re.compile(
+        f"{GO_STRINGS_AND_COMMENTS.pattern}|(?P<listens>{GO_LISTEN_CALL.pattern})", re.DOTALL
+    )
     return GoProgram(
         handler=GO_PROGRAM,
         in_code=True,
@@ -325,17 +347,17 @@ def _server(module: str, listening: Mapping[str, str], imports: Mapping[str, set
         ),
         imports=frozenset().union(*imports.values()),
         changed={
-            posixpath.basename(path): outside_texts.sub(replaced, text) for path, text in listening.items()
+            posixpath.basename(path): listen_calls.sub(replace_call, text) for path, text in listening.items()
         },
     )
 
 
-def _handler(sources: Iterable[str], entry: str, named: str, *, exported: bool) -> str:
-    """Return the handler function; the first letter of a named one may be in lower case."""
-    known = (named, named[0].upper() + named[1:]) if named else GO_NAMES
-    names = [name for name in known if not exported or name[0].isupper()]
+def _find_handler(sources: Iterable[str], entry: str, handler_name: str, *, exported: bool) -> str:
+    """Return the handler function. A configured name may start with a lowercase letter."""
+    candidates = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
+    names = [name for name in candidates if not exported or name[0].isupper()]
     for name in names:
-        if _has(sources, name):
+        if _declares(sources, name):
             return name
     raise InvalidManifest(
         f"{entry} defines none of the functions {', '.join(dict.fromkeys(names))}; add `func "
@@ -343,7 +365,7 @@ def _handler(sources: Iterable[str], entry: str, named: str, *, exported: bool) 
     )
 
 
-def _has(sources: Iterable[str], name: str) -> bool:
+def _declares(sources: Iterable[str], name: str) -> bool:
     """Return whether the package has a function, or a variable that may hold one, of this name."""
     declared = re.compile(rf"^(?:func|var)[ \t]+{re.escape(name)}\b", re.MULTILINE)
     return any(declared.search(text) for text in sources)
@@ -355,122 +377,126 @@ def _is_built(text: str) -> bool:
     return (
         line is None
         or "(" in line[1]
-        or any(all(map(_is_true, part.split("&&"))) for part in line[1].split("||"))
+        or any(all(map(_is_tag_satisfied, part.split("&&"))) for part in line[1].split("||"))
     )
 
 
-def _is_true(term: str) -> bool:
+def _is_tag_satisfied(term: str) -> bool:
     tag = term.strip()
-    return bool(_TRUE.fullmatch(tag.lstrip("!"))) != tag.startswith("!")
+    return bool(_ENABLED_BUILD_TAGS.fullmatch(tag.lstrip("!"))) != tag.startswith("!")
 
 
-def _refuse_taken(code: Mapping[str, bytes], own: set[str]) -> None:
+def _reject_reserved_names(code: Mapping[str, bytes], reserved: set[str]) -> None:
     for path in code:
-        if taken := own & {path, *map(str, PurePosixPath(path).parents)}:
-            name = posixpath.basename(taken.pop())
+        if conflicts := reserved & {path, *map(str, PurePosixPath(path).parents)}:
+            name = posixpath.basename(conflicts.pop())
             raise InvalidManifest(f"the name {name} is reserved for the runtime wrapper; rename the file")
 
 
-def _main(code: Mapping[str, bytes], place: Place, handler: str, in_code: bool) -> str:
-    module = module_of(code, place.within("go.mod"))
-    if not _PATH.fullmatch(place.package):
+def _generate_main(code: Mapping[str, bytes], location: HandlerLocation, handler: str, in_code: bool) -> str:
+    module = module_path(code, location.path_of("go.mod"))
+    if not _PATH.fullmatch(location.package):
         raise InvalidManifest(
-            f"Go does not allow a package in a directory named {place.package!r}; rename the directory"
+            f"Go does not allow a package in a directory named {location.package!r}; rename the directory"
         )
-    # A short name might be taken in the user's package.
+    # A short name might conflict with one in the user's package.
     wrapper = f"{GO_FOLDER}_wrapper" if in_code else "wrapper"
     imports = f'\t{wrapper} "{module}/{GO_FOLDER}"\n'
     if not in_code:
-        imports += f'\n\tparser "{posixpath.normpath(f"{module}/{place.package}")}"\n'
+        imports += f'\n\tparser "{posixpath.normpath(f"{module}/{location.package}")}"\n'
     call = handler if in_code else f"parser.{handler}"
     return (
         f"{_GENERATED}package main\n\nimport (\n{imports})\n\nfunc main() {{\n\t{wrapper}.Main({call})\n}}\n"
     )
 
 
-def module_of(code: Mapping[str, bytes], path: str = "go.mod") -> str:
+def module_path(code: Mapping[str, bytes], path: str = "go.mod") -> str:
     """Return the path that packages of a go.mod's module are imported by. Raises InvalidManifest."""
-    found = [words[1:] for words in _directives(code, path) if words[0] == "module"]
-    if len(found) != 1 or len(found[0]) != 1 or not _PATH.fullmatch(found[0][0]):
+    declarations = [words[1:] for words in _directives(code, path) if words[0] == "module"]
+    if len(declarations) != 1 or len(declarations[0]) != 1 or not _PATH.fullmatch(declarations[0][0]):
         raise InvalidManifest(
             f"{path} does not declare a valid module path (letters, digits and ._~/-); start it with "
             "`module parser`"
         )
-    if found[0][0] == GO_MODULE:
+    if declarations[0][0] == GO_MODULE:
         raise InvalidManifest(
             f"the module path {GO_MODULE} is reserved for the runtime wrapper; change it in {path}"
         )
-    return found[0][0]
+    return declarations[0][0]
 
 
 def _manifests(code: Mapping[str, bytes]) -> list[str]:
     """Return all go.mod, go.sum, go.work and go.work.sum files, without those in vendor and testdata."""
-    found = [path for path in code if posixpath.basename(path) in _MANIFESTS]
-    return sorted(path for path in found if not {"vendor", "testdata"} & set(path.split("/")))
+    paths = [path for path in code if posixpath.basename(path) in _MANIFESTS]
+    return sorted(path for path in paths if not {"vendor", "testdata"} & set(path.split("/")))
 
 
-def _mended(code: Mapping[str, bytes]) -> dict[str, bytes]:
+def _normalized_manifests(code: Mapping[str, bytes]) -> dict[str, bytes]:
     """Return corrected copies of manifests that only Go on Windows can read: with a BOM or backslashes."""
-    found = {path: code[path] for path in _manifests(code) if not path.endswith(".sum")}
-    mended = {path: data.removeprefix(_MARK).replace(b"\\", b"/") for path, data in found.items()}
-    return {path: data for path, data in mended.items() if data != found[path]}
+    originals = {path: code[path] for path in _manifests(code) if not path.endswith(".sum")}
+    normalized = {path: data.removeprefix(_UTF8_BOM).replace(b"\\", b"/") for path, data in originals.items()}
+    return {path: data for path, data in normalized.items() if data != originals[path]}
 
 
 def _directives(code: Mapping[str, bytes], path: str) -> list[list[str]]:
     """Return the lines of a go.mod or go.work as words, each with its verb. Raises InvalidManifest."""
-    found: list[list[str]] = []
+    directives: list[list[str]] = []
     block: list[str] = []
-    for line in text_of(code, posixpath.normpath(path)).replace("\\", "/").splitlines():
+    for line in read_text(code, posixpath.normpath(path)).replace("\\", "/").splitlines():
         words = [word.strip('"`') for word in _WORD.findall(line) if not word.startswith("//")]
         if words[-1:] == ["("]:
             block = words[:-1]
         elif words == [")"]:
             block = []
         elif words:
-            found.append([*block, *words])
-    return found
+            directives.append([*block, *words])
+    return directives
 
 
-def folders_in(code: Mapping[str, bytes], path: str) -> list[str]:
-    """Return the folders that a go.mod or go.work points to, as it says them. Raises InvalidManifest."""
-    return [words[-1] for words in _directives(code, path) if _names_folder(words)]
+def referenced_folders(code: Mapping[str, bytes], path: str) -> list[str]:
+    """Return the folders that a go.mod or go.work refers to, as written. Raises InvalidManifest."""
+    return [words[-1] for words in _directives(code, path) if _refers_to_folder(words)]
 
 
-def _names_folder(words: Sequence[str]) -> bool:
+def _refers_to_folder(words: Sequence[str]) -> bool:
     return words[0] in ("use", "replace") and _FOLDER.match(words[-1]) is not None
 
 
-def _folder(path: str, words: Sequence[str]) -> str:
+def _resolve_folder(path: str, words: Sequence[str]) -> str:
     """Return the folder that a line points to, relative to the project; empty if it points to none.
 
     Raises InvalidManifest for a folder outside the project.
     """
-    if not _names_folder(words):
+    if not _refers_to_folder(words):
         return ""
-    return within(path, words[-1], ", or run `go mod vendor` and add vendor/")
+    return resolve_reference(path, words[-1], ", or run `go mod vendor` and add vendor/")
 
 
-def _compiler(code: Mapping[str, bytes], place: Place, tools: Toolchain) -> Toolchain:
+def _select_compiler(code: Mapping[str, bytes], location: HandlerLocation, tools: Toolchain) -> Toolchain:
     """Return the tools with the oldest compiler that is new enough. Raises InvalidManifest."""
-    read = [place.within("go.mod"), *([f"{place.workspace}/go.work"] if place.workspace else [])]
-    lines = [words for path in read for words in _directives(code, path) if words[0] in ("go", "toolchain")]
-    asked = [match[1] for words in lines if (match := _VERSION.match(words[-1]))]
-    if not asked:
+    paths = [location.path_of("go.mod"), *([f"{location.workspace}/go.work"] if location.workspace else [])]
+    lines = [words for path in paths for words in _directives(code, path) if words[0] in ("go", "toolchain")]
+    requested = [match[1] for words in lines if (match := _VERSION.match(words[-1]))]
+    if not requested:
         return tools
-    wanted = max(asked, key=language_versions.order)
-    present = language_versions.tag_version(tools.base_image)
-    if tools.runtime and present and language_versions.order(present) < language_versions.order(wanted):
+    required_version = max(requested, key=language_versions.version_key)
+    image_version = language_versions.tag_version(tools.base_image)
+    if (
+        tools.runtime
+        and image_version
+        and language_versions.version_key(image_version) < language_versions.version_key(required_version)
+    ):
         raise InvalidManifest(
-            f"go.mod requires Go {wanted}, but the event specifies {tools.runtime}; omit the version from "
+            f"go.mod requires Go {required_version}, but the event specifies {tools.runtime}; omit the version from "
             "the event"
         )
-    chosen = GO.version_of(wanted, present)
-    if chosen is None:
+    version = GO.resolve_version(required_version, image_version)
+    if version is None:
         raise InvalidManifest(
-            f"go.mod requires Go {wanted}; available versions: {', '.join(GO.versions)}; lower its `go` "
+            f"go.mod requires Go {required_version}; available versions: {', '.join(GO.versions)}; lower its `go` "
             "directive, or configure a newer Go image for the platform"
         )
-    image = None if tools.runtime else with_version(tools.base_image, chosen)
+    image = None if tools.runtime else with_version(tools.base_image, version)
     return replace(tools, base_image=image or tools.base_image)
 
 
@@ -480,53 +506,52 @@ def dockerfile(
     dependencies: Dependencies,
     *,
     in_code: bool,
-    place: Place = Place(),
+    place: HandlerLocation = HandlerLocation(),
     mended: bool = False,
     folder: str = "",
     compiled: Sequence[str] = (),
 ) -> str:
     """Return the two-stage Dockerfile of a Go function. Raises ValueError.
 
-    The context has `func main` in `generated`, and the corrected manifests, if `mended`, in `modules`. The
-    wrapper becomes a package of the user's module, which is then built with its own vendor folder or
-    workspace. An earlier layer, without any of the user's files, compiles the wrapper and the standard
-    library. Another one does so with `compiled`, packages of other modules, which changed code then finds in
-    Go's cache.
+    The context has `func main` in `generated`, and any normalized manifests in `modules`. The wrapper becomes
+    a package of the user's module, which is then built with its own vendor folder or workspace. An earlier
+    layer, without any of the user's files, compiles the wrapper and the standard library. Another layer
+    compiles `compiled`, the packages of other modules, so that changed code finds them in Go's cache.
     """
-    proxy = f" GOPROXY={checked('mirror', tools.mirror, GO_PROXY)}" if tools.mirror else ""
+    proxy = f" GOPROXY={require_match('mirror', tools.mirror, GO_PROXY)}" if tools.mirror else ""
     module = posixpath.normpath(f"code/{place.module}")
-    added = f"{module}/{GO_FOLDER}"
+    wrapper_folder = f"{module}/{GO_FOLDER}"
     package = place.package if in_code else f"{GO_FOLDER}/function"
     go = "go" if place.workspace else "GOWORK=off go"
-    # It only saves time: the build itself says what is wrong.
+    # This only warms the cache. The build itself reports errors.
     warm = f"RUN cd {module} && {go} build {' '.join(compiled)} || true\n" if compiled else ""
     download = f"RUN cd {module} && {go} mod download\n"
     steps = "COPY code ./code\n" + ("COPY modules ./code\n" if mended else "")
     if dependencies.install and dependencies.local:
         steps += download
     elif dependencies.install:
-        steps = _copies(dependencies.manifests) + download + warm + steps
+        steps = _copy_instructions(dependencies.manifests) + download + warm + steps
     return (
-        f"FROM {checked('base_image', tools.base_image, IMAGE)} AS build\n{tools.arguments}"
+        f"FROM {require_match('base_image', tools.base_image, IMAGE)} AS build\n{tools.arguments}"
         f'ENV CGO_ENABLED=0 GOFLAGS="{FLAGS}"{proxy}\n'
         f"WORKDIR {BUILD_FOLDER}\n"
         "COPY wrapper ./wrapper\n"
         f"RUN cd wrapper && GOWORK=off go build .\n{steps}"
-        f"COPY wrapper ./{added}\n"
+        f"COPY wrapper ./{wrapper_folder}\n"
         f"COPY generated ./{posixpath.normpath(f'{module}/{package}')}\n"
-        f"RUN rm {added}/go.mod && cd {module} && {_PACK.replace('{go}', go)}"
-        f" && {go} build -ldflags=-s -o {GO_FOLDER}/program ./{package} && {_ASIDE}\n"
-        f"FROM {checked('run_image', tools.run_image, IMAGE)}\n"
-        # Adds the call to each goroutine in a panic's traces.
-        f'ENV PORT=8080 GODEBUG=tracebacklabels=1 HANDLER="{checked("handler", handler, _HANDLER)}"\n'
+        f"RUN rm {wrapper_folder}/go.mod && cd {module} && {_ARCHIVE_TOOLCHAIN.replace('{go}', go)}"
+        f" && {go} build -ldflags=-s -o {GO_FOLDER}/program ./{package} && {_MOVE_TOOLCHAIN}\n"
+        f"FROM {require_match('run_image', tools.run_image, IMAGE)}\n"
+        # Labels each goroutine in a panic's traces with its invocation.
+        f'ENV PORT=8080 GODEBUG=tracebacklabels=1 HANDLER="{require_match("handler", handler, _HANDLER)}"\n'
         "WORKDIR /app\n"
         "COPY code ./\n"
-        f"COPY --from=build {BUILD_FOLDER}/{added}/program ./{GO_FOLDER}\n"
-        f"{end([f'/app/{GO_FOLDER}'], folder and f'/app/{folder}')}"
+        f"COPY --from=build {BUILD_FOLDER}/{wrapper_folder}/program ./{GO_FOLDER}\n"
+        f"{final_instructions([f'/app/{GO_FOLDER}'], folder and f'/app/{folder}')}"
     )
 
 
-def _copies(manifests: Sequence[str]) -> str:
+def _copy_instructions(manifests: Sequence[str]) -> str:
     """Return the COPY instructions for manifests, one for each folder."""
     folders: dict[str, list[str]] = {}
     for path in manifests:

@@ -1,8 +1,8 @@
-"""What a handler's code tells: whether it is a web application, and how it takes its arguments. Pure.
+"""Static analysis of handler code: web applications and handler arguments. Pure.
 
-Code is taken for an application only where the wrappers would find no handler for events: a file that may
-have one stays what it is, and `http` in its specification says otherwise. The wrappers tell the interface by
-what they load.
+Code is treated as a web application only if the wrappers would find no event handler. A file that may have
+one remains an event handler, unless the specification sets `http`. The wrappers detect the interface from the
+object that they load.
 """
 
 import posixpath
@@ -11,29 +11,35 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from automation.source import handler_files
-from automation.source.code import PIECE_BYTES, Code
-from automation.source.handler_files import GO_NAMES, GO_TEXT, SCRIPTS, USUAL, code_of
-from automation.source.limits import refusal
+from automation.source.code import CHUNK_BYTES, Code
+from automation.source.handler_files import (
+    DEFAULT_HANDLER,
+    GO_NAMES,
+    GO_STRINGS_AND_COMMENTS,
+    SCRIPTS,
+    strip_python_literals,
+)
+from automation.source.limits import invalid_source_error
 from components.manifests.function import OWN_SERVER, WEB
 
-GO_LISTENS: Final = re.compile(
+GO_LISTEN_CALL: Final = re.compile(
     r"\bhttp\.ListenAndServe(?=\()|\b(?P<server>\w+(?:\.\w+){0,4})\.ListenAndServe\(\)"
 )
-"""Where a program in Go begins to serve: by the function, or by the server that is named."""
+"""The call with which a Go program starts serving: the function, or a named server's method."""
 GO_PROGRAM: Final = "main"
-"""Name of the application of such a program."""
+"""Application name for such a program."""
 
 _STEMS: Final = ("app", "main", "server", "index", "application", "api", "wsgi", "asgi")
 _FOLDERS: Final = ("", "src/", "app/", "api/")
-_STARTED: Final = re.compile(
+_PYTHON_SERVER_COMMAND: Final = re.compile(
     r"\b(?:gunicorn|[uh]\w+corn|waitress-serve)\b.*?\s['\"]?([a-zA-Z_][\w.]*)(?::\w|\.[aw]sgi\b)"
 )
-"""The module that a server of Python is started with."""
-_RUN: Final = re.compile(r"(?:^|\s)(?:\./)?([\w/.-]+\.(?:py|[cm]?[jt]s))\b")
-_BY_NODE: Final = re.compile(r"(?:^|\s)(?:node|np[mx]|yarn|pnpm)\s")
+"""Matches the module in the command of a Python server."""
+_SCRIPT_PATH: Final = re.compile(r"(?:^|\s)(?:\./)?([\w/.-]+\.(?:py|[cm]?[jt]s))\b")
+_NODE_COMMAND: Final = re.compile(r"(?:^|\s)(?:node|np[mx]|yarn|pnpm)\s")
 _PACKAGE: Final = "package.json"
-_OF_PYTHON: Final = ("requirements.txt", "pyproject.toml")
-_OF_PROJECT: Final = re.compile(r"\w+/wsgi\.py|\w+/asgi\.py|cmd/[\w-]+/main\.go")
+_PYTHON_MANIFESTS: Final = ("requirements.txt", "pyproject.toml")
+_FRAMEWORK_ENTRY: Final = re.compile(r"\w+/wsgi\.py|\w+/asgi\.py|cmd/[\w-]+/main\.go")
 
 _HANDLERS: Final = "handler|main|parse|lambda_handler|handle"
 _PYTHON_HANDLER: Final = re.compile(
@@ -45,38 +51,40 @@ _PYTHON_HANDLER: Final = re.compile(
     | \bglobals\(""",
     re.MULTILINE | re.VERBOSE,
 )
-"""Where a handler may be defined, assigned or imported. Applications have other things of these names."""
-_PYTHON: Final = re.compile(
+"""Matches where a handler may be defined, assigned or imported, but not similar framework names."""
+_PYTHON_APP: Final = re.compile(
     r"""^(\w+)[ \t]*(?::[^=\n]+)?=[ \t]*(?:\w+\.)*
         (?:FastAPI|Flask|Starlette|Quart|Litestar|Bottle|get_[aw]sgi_application|(?<=falcon\.)App|(?<=asgi\.)App)\(
     | ^def[ \t]+(\w+)\(\s*\w[^,()]*+,\s*start_response\b
     | ^async[ \t]+def[ \t]+(\w+)\(\s*scope\b[^,()]*,\s*receive\b""",
     re.MULTILINE | re.VERBOSE,
 )
-_PYTHON_MADE: Final = re.compile(
+_PYTHON_FACTORY_APP: Final = re.compile(
     r"^(app|application)[ \t]*(?::[^=\n]+)?=[ \t]*(?:\w+\.)*\w+_app\(", re.MULTILINE
 )
-"""What a factory returns, such as `create_app`."""
+"""An application that a factory returns, such as `create_app`."""
 
 _SCRIPT_HANDLERS: Final = ("handler", "main", "parse", "lambdaHandler")
 _SCRIPT_COMMENT: Final = re.compile(r"^[ \t]*(?://[^\n]*|/\*(?s:.*?)(?:\*/|\Z))", re.MULTILINE)
-_MAKES: Final = (
+_SCRIPT_APP_CONSTRUCTOR: Final = (
     r"(?:express\(|require\(['\"]express['\"]\)\(|new[ \t]+(?:\w*Hono|Koa)\b|(?:http\.)?createServer\()"
 )
-_SCRIPT: Final = re.compile(rf"\b(?:const|let|var)[ \t]+(\w+)[ \t]*(?::[^=\n]{{1,80}})?=\s*{_MAKES}")
-_MOST_MADE: Final = 10
-"""Applications of one file that are looked at: each takes a search through all of it."""
-_DEFAULT: Final = re.compile(r"\b(?:export[ \t]+default\b|module\.exports[ \t]*=)\s*")
+_SCRIPT_APP: Final = re.compile(
+    rf"\b(?:const|let|var)[ \t]+(\w+)[ \t]*(?::[^=\n]{{1,80}})?=\s*{_SCRIPT_APP_CONSTRUCTOR}"
+)
+_MAX_APPLICATIONS: Final = 10
+"""Maximum number of applications checked per file. Each needs a search of the whole file."""
+_DEFAULT_EXPORT: Final = re.compile(r"\b(?:export[ \t]+default\b|module\.exports[ \t]*=)\s*")
 _METHOD: Final = "fetch|GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS"
 _KEY: Final = r"[{{,]\s*(?:async\s+)?({})\s*[,:}}(]"
-_RENAMED: Final = re.compile(
+_INDIRECT_EXPORT: Final = re.compile(
     rf"\bas[ \t]+(?:{'|'.join(_SCRIPT_HANDLERS)}|default)\b|\bexport[ \t]*\*"
     r"|\bthis\.handler\b|\bexports(?:\[|\.default\b)"
 )
 """Exports that may be a handler, and that `exports_name` does not find."""
-_LISTENS: Final = re.compile(r"\.listen\(|^serve\(", re.MULTILINE)
+_SCRIPT_LISTEN_CALL: Final = re.compile(r"\.listen\(|^serve\(", re.MULTILINE)
 
-_GO: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
+_GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
         | \)[ \t]*\*?(?:http|mux|chi|gin|echo)\.[A-Z]\w*[ \t]*\{{)
     | ^var[ \t]+{0}[ \t]*(?:=[ \t]*)?\*?(?:http|mux|chi|gin|echo)\.
         (?:Handler|ServeMux|New|Default\(|Router|Engine|FileServer)"""
@@ -90,149 +98,168 @@ class Application(NamedTuple):
     entry: str
     """Path of its file."""
     name: str
-    """Its name there."""
+    """Its name in that file."""
 
 
 def is_application(code: Code, entry: str, name: str) -> bool:
-    """Return whether a handler that somebody has named is an application."""
+    """Return whether a configured handler is a web application."""
     text = code.text(entry)
     if entry.endswith(".go"):
         return _go_application(code, entry, name) != ""
-    found = _PYTHON.finditer(code_of(text)) if entry.endswith(".py") else _SCRIPT.finditer(text)
-    return any(name in each.groups() for each in found)
+    matches = (
+        _PYTHON_APP.finditer(strip_python_literals(text))
+        if entry.endswith(".py")
+        else _SCRIPT_APP.finditer(text)
+    )
+    return any(name in match.groups() for match in matches)
 
 
 def find_application(code: Code, entries: list[str], languages: list[str]) -> Application | None:
-    """Return a project's application in one of these languages, else its own server.
+    """Return a project's application in one of these languages, or else its custom server.
 
-    `entries` are where a handler would be.
+    `entries` are the files that could contain a handler.
     """
     if any(_may_have_handler(code, entry) for entry in entries):
         return None
-    for path in dict.fromkeys((*_started(code), *entries, *_usual(code))):
+    for path in dict.fromkeys((*_started_files(code), *entries, *_conventional_files(code))):
         language = {"py": "python", "go": "go"}.get(path.rpartition(".")[2], "nodejs")
-        if path in code and language in languages and (name := _application(code, path)):
+        if path in code and language in languages and (name := _application_name(code, path)):
             return Application(language, path, name)
-    # Beside code in Go a script `start` is that of a tool.
-    return None if any(entry.endswith(".go") for entry in entries) else own_server(code, languages)
+    # In a Go project, a `start` script belongs to a tool.
+    return None if any(entry.endswith(".go") for entry in entries) else find_custom_server(code, languages)
 
 
-def own_server(code: Code, languages: list[str]) -> Application | None:
-    """Return the server that a command of the project starts; its entry is the file with that command."""
-    file, command = next(_commands(code), ("", ""))
-    has_python = any(path.endswith(".py") or path in _OF_PYTHON for path in code)
-    is_node = file == _PACKAGE or _BY_NODE.search(command[:1000]) or (_PACKAGE in code and not has_python)
+def find_custom_server(code: Code, languages: list[str]) -> Application | None:
+    """Return the server that a project command starts. Its entry is the file with that command."""
+    file, command = next(_start_commands(code), ("", ""))
+    has_python = any(path.endswith(".py") or path in _PYTHON_MANIFESTS for path in code)
+    is_node = (
+        file == _PACKAGE or _NODE_COMMAND.search(command[:1000]) or (_PACKAGE in code and not has_python)
+    )
     language = "nodejs" if is_node else "python" if has_python else ""
     return Application(language, file, OWN_SERVER) if file and language in languages else None
 
 
-def _commands(code: Code) -> Iterator[tuple[str, str]]:
+def _start_commands(code: Code) -> Iterator[tuple[str, str]]:
     """Yield the project's own commands with their files: `web` of a Procfile, and the script `start`."""
-    if found := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", code.text("Procfile")):
-        yield "Procfile", found[1]
-    scripts = handler_files.package_of(code).get("scripts")
+    if match := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", code.text("Procfile")):
+        yield "Procfile", match[1]
+    scripts = handler_files.read_package_json(code).get("scripts")
     if isinstance(scripts, dict) and scripts.get("start"):
         yield _PACKAGE, str(scripts["start"])
 
 
-def _started(code: Code) -> Iterator[str]:
+def _started_files(code: Code) -> Iterator[str]:
     """Yield the files that the project's own commands start."""
-    for _, command in _commands(code):
-        if module := _STARTED.search(command[:1000]):
-            yield handler_files.located(code, "python", f"{module[1]}.app")
-        yield from _RUN.findall(command[:1000])
+    for _, command in _start_commands(code):
+        if module := _PYTHON_SERVER_COMMAND.search(command[:1000]):
+            yield handler_files.find_handler_file(code, "python", f"{module[1]}.app")
+        yield from _SCRIPT_PATH.findall(command[:1000])
 
 
-def _usual(code: Code) -> Iterator[str]:
+def _conventional_files(code: Code) -> Iterator[str]:
     """Yield the files in which applications usually are."""
     endings = (".py", *SCRIPTS, ".go")
     yield from (f"{folder}{stem}{end}" for folder in _FOLDERS for stem in _STEMS for end in endings)
-    yield from sorted(filter(_OF_PROJECT.fullmatch, code), key=lambda path: ("asgi" in path, path))
+    yield from sorted(filter(_FRAMEWORK_ENTRY.fullmatch, code), key=lambda path: ("asgi" in path, path))
 
 
 def _may_have_handler(code: Code, entry: str) -> bool:
-    """Return whether a wrapper may find a handler for events by this file."""
-    if entry not in code:  # the project's own build is to write it, of a source with its name
+    """Return whether a wrapper may find an event handler through this file."""
+    if entry not in code:  # the project's build will generate it from a source file with the same name
         stem = posixpath.basename(entry).partition(".")[0]
-        sources = [path for folder in ("src/", "") if (path := handler_files.script(code, f"{folder}{stem}"))]
-        return not sources or not _application(code, sources[0])
-    if code.members[entry].size > PIECE_BYTES:
+        sources = [
+            path for folder in ("src/", "") if (path := handler_files.resolve_script(code, f"{folder}{stem}"))
+        ]
+        return not sources or not _application_name(code, sources[0])
+    if code.members[entry].size > CHUNK_BYTES:
         return True
     text = code.text(entry)
     if entry.endswith(".py"):
-        return _PYTHON_HANDLER.search(code_of(text)) is not None
-    if _application(code, entry):
+        return _PYTHON_HANDLER.search(strip_python_literals(text)) is not None
+    if _application_name(code, entry):
         return False
     if entry.endswith(".go"):
-        return any(handler_files.defines(code, path, USUAL) for path in _package(code, entry))
-    return handler_files.exports(text)
+        return any(
+            handler_files.defines(code, path, DEFAULT_HANDLER) for path in _go_package_files(code, entry)
+        )
+    return handler_files.may_export(text)
 
 
-def _application(code: Code, path: str) -> str:
+def _application_name(code: Code, path: str) -> str:
     """Return the name of the application in a file; empty if it has none."""
     if path.endswith(".go"):
         return _go_application(code, path)
     if not path.endswith(".py"):
         return _script_application(code, path)
-    text = code_of(code.text(path))
+    text = strip_python_literals(code.text(path))
     names = [
-        name for each in (_PYTHON, _PYTHON_MADE) for found in each.finditer(text) for name in found.groups()
+        name
+        for pattern in (_PYTHON_APP, _PYTHON_FACTORY_APP)
+        for match in pattern.finditer(text)
+        for name in match.groups()
     ]
     return next((name for name in ("app", "application", *names) if name and name in names), "")
 
 
 def _script_application(code: Code, path: str) -> str:
     text = _SCRIPT_COMMENT.sub("", code.text(path))
-    if _RENAMED.search(text) or any(handler_files.exports_name(text, name) for name in _SCRIPT_HANDLERS):
+    if _INDIRECT_EXPORT.search(text) or any(
+        handler_files.exports_name(text, name) for name in _SCRIPT_HANDLERS
+    ):
         return ""
-    made = _SCRIPT.findall(text)[:_MOST_MADE]
-    if default := _DEFAULT.search(text):
+    applications = _SCRIPT_APP.findall(text)[:_MAX_APPLICATIONS]
+    if default := _DEFAULT_EXPORT.search(text):
         rest = text[default.end() :]
         if rest.startswith("{") and not re.search(_KEY.format("|".join(_SCRIPT_HANDLERS)), rest):
-            key = re.search(_KEY.format("|".join((_METHOD, *made))), rest)
+            key = re.search(_KEY.format("|".join((_METHOD, *applications))), rest)
             return key[1] if key else ""
         word = re.match(r"(\w+)[ \t]*;?[ \t\r]*$", rest[:200], re.MULTILINE)
-        is_made = word and (word[1] in made or f"{word[1]}.listen(" in text)
-        return "default" if is_made or re.match(_MAKES, rest) else ""
-    names = (name for name in (*made, *_METHOD.split("|")) if handler_files.exports_name(text, name))
-    listens = _LISTENS.search(text) and not re.search(r"\bexports?\b", text)
+        is_app = word and (word[1] in applications or f"{word[1]}.listen(" in text)
+        return "default" if is_app or re.match(_SCRIPT_APP_CONSTRUCTOR, rest) else ""
+    names = (name for name in (*applications, *_METHOD.split("|")) if handler_files.exports_name(text, name))
+    listens = _SCRIPT_LISTEN_CALL.search(text) and not re.search(r"\bexports?\b", text)
     return next(names, "app" if listens else "")
 
 
-def _package(code: Code, entry: str) -> list[str]:
+def _go_package_files(code: Code, entry: str) -> list[str]:
     return handler_files.sources(code, entry.removesuffix(posixpath.basename(entry)), (".go",))
 
 
-def _go_application(code: Code, entry: str, named: str = "") -> str:
-    text = "\n".join(code.text(path) for path in _package(code, entry))
+def _go_application(code: Code, entry: str, handler_name: str = "") -> str:
+    text = "\n".join(code.text(path) for path in _go_package_files(code, entry))
     if (
-        named in ("", GO_PROGRAM)
+        handler_name in ("", GO_PROGRAM)
         and re.search(r"(?m)^func main\(", code.text(entry))
-        and GO_LISTENS.search(text)
+        and GO_LISTEN_CALL.search(text)
     ):
         return GO_PROGRAM
-    names = (named, named[0].upper() + named[1:]) if named else GO_NAMES
+    names = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
     name = next(
-        (each for each in names if re.search(rf"(?m)^(?:func|var)[ \t]+{re.escape(each)}\b", text)), ""
+        (
+            candidate
+            for candidate in names
+            if re.search(rf"(?m)^(?:func|var)[ \t]+{re.escape(candidate)}\b", text)
+        ),
+        "",
     )
-    return name if name and re.search(_GO.format(re.escape(name)), text, re.MULTILINE | re.VERBOSE) else ""
+    return (
+        name if name and re.search(_GO_APP.format(re.escape(name)), text, re.MULTILINE | re.VERBOSE) else ""
+    )
 
 
-# Refuses handlers that the runtime's wrapper could not call, before an image is built for them.
+# Rejects handlers that the runtime wrapper could not call, before an image is built.
 #
-# The wrappers look at the loaded function, and have the last word. Here only that is refused which the text
-# of the handler's file leaves no doubt about: a name that is written once, with arguments that are plain
-# words.
+# The wrappers inspect the loaded function and are authoritative. This check rejects only what is certain from
+# the text of the handler's file: a name that occurs once, with plain parameters.
 
-PYTHON: Final = ("handler", "main", "parse", "lambda_handler", "handle")
-NODEJS: Final = ("handler", "main", "parse", "default", "lambdaHandler")
-"""Functions that the wrappers take if the named one is not there, in their order."""
-_PLAIN: Final = "define `def handler(event):` or `def handler(event, context):`"
-_EXPORTED: Final = "export `function handler(event)` or `function handler(event, context)`"
-_WITH_CONTEXT: Final = (
-    "define `func Handler(ctx context.Context, event map[string]any) (map[string]any, error)`"
-)
-_CALLED: Final = "a handler receives the event and, optionally, the context"
+PYTHON_HANDLER_NAMES: Final = ("handler", "main", "parse", "lambda_handler", "handle")
+NODEJS_HANDLER_NAMES: Final = ("handler", "main", "parse", "default", "lambdaHandler")
+"""Functions that the wrappers fall back to if the configured one is missing, in order."""
+_PYTHON_HINT: Final = "define `def handler(event):` or `def handler(event, context):`"
+_NODEJS_HINT: Final = "export `function handler(event)` or `function handler(event, context)`"
+_GO_HINT: Final = "define `func Handler(ctx context.Context, event map[string]any) (map[string]any, error)`"
+_SIGNATURE_RULE: Final = "a handler receives the event and, optionally, the context"
 
 _EXPORT: Final = re.compile(
     r"""(?:\bexports\.(\w+)\s*=\s*|\bexport\s+const\s+(\w+)\s*=\s*|\bexport\s+(?=(?:async\s+)?function\s+(\w+)))
@@ -240,64 +267,76 @@ _EXPORT: Final = re.compile(
     re.VERBOSE,
 )
 _BODY: Final = re.compile(r"\s*(?:=>|\{)")
-_MARK: Final = re.compile(r"""[(){}\[\],'"`#<]|/[/*]""")
-"""What divides arguments, and what strings, comments and types with arguments of their own begin with."""
+_ARGUMENT_TOKEN: Final = re.compile(r"""[(){}\[\],'"`#<]|/[/*]""")
+"""Argument separators, and the starts of strings, comments and generic types."""
 
 
-def refuse_arguments(code: Code, entry: str, handler: str) -> None:
+def validate_signature(code: Code, entry: str, handler: str) -> None:
     """Raise InvalidEvent if the entry file certainly has no function that can be called as the handler."""
-    if handler.startswith(WEB) or entry not in code or code.members[entry].size > PIECE_BYTES:
+    if handler.startswith(WEB) or entry not in code or code.members[entry].size > CHUNK_BYTES:
         return
     text, name = code.text(entry), handler.rpartition(".")[2]
-    check = {"py": _python, "go": _go}.get(entry.rpartition(".")[2], _nodejs)
+    check = {"py": _python_signature_problem, "go": _go_signature_problem}.get(
+        entry.rpartition(".")[2], _nodejs_signature_problem
+    )
     if problem := check(text, name):
-        raise refusal([f"{entry} {problem}"])
+        raise invalid_source_error([f"{entry} {problem}"])
 
 
-def _python(text: str, name: str) -> str:
-    text = handler_files.code_of(text)
-    if handler_files.FROM_ELSEWHERE.search(text):
+def _python_signature_problem(text: str, name: str) -> str:
+    text = handler_files.strip_python_literals(text)
+    if handler_files.DYNAMIC_NAMES.search(text):
         return ""
-    names = dict.fromkeys((name, *PYTHON))
+    names = dict.fromkeys((name, *PYTHON_HANDLER_NAMES))
     if not re.search(rf"\b(?:{'|'.join(names)})\b", text):
-        return f"defines none of the functions {', '.join(names)}; {_PLAIN}"
+        return f"defines none of the functions {', '.join(names)}; {_PYTHON_HINT}"
     defined = re.search(rf"^(?:async[ \t]+)?def[ \t]+{name}[ \t]*\(", text, re.MULTILINE)
-    is_changed = re.search(r"^@", text, re.MULTILINE) or len(re.findall(rf"\b{name}\b", text)) > 1
-    found = None if is_changed or not defined else _arguments(text, defined.end())
-    if not found:
+    may_be_rebound = re.search(r"^@", text, re.MULTILINE) or len(re.findall(rf"\b{name}\b", text)) > 1
+    arguments = None if may_be_rebound or not defined else _parse_arguments(text, defined.end())
+    if not arguments:
         return ""
-    keywords = next((number for number, each in enumerate(found.names) if each[0] == "*"), len(found.names))
-    positional = [each for each in found.names[:keywords] if each != "/"]
-    needed = sum("=" not in each for each in positional)
-    takes_any = any(re.match(r"\*\w", each) for each in found.names)
-    if needed > 2 or not (positional or takes_any):
-        return f"defines {name} with {needed} parameters; {_CALLED}: {_PLAIN}"
+    keywords = next(
+        (number for number, argument in enumerate(arguments.names) if argument[0] == "*"),
+        len(arguments.names),
+    )
+    positional = [argument for argument in arguments.names[:keywords] if argument != "/"]
+    required = sum("=" not in argument for argument in positional)
+    takes_any = any(re.match(r"\*\w", argument) for argument in arguments.names)
+    if required > 2 or not (positional or takes_any):
+        return f"defines {name} with {required} parameters; {_SIGNATURE_RULE}: {_PYTHON_HINT}"
     return ""
 
 
-def _nodejs(text: str, name: str) -> str:
-    if not handler_files.exports(text):
-        return f"exports nothing; {_EXPORTED}"
+def _nodejs_signature_problem(text: str, name: str) -> str:
+    if not handler_files.may_export(text):
+        return f"exports nothing; {_NODEJS_HINT}"
     words = re.findall(r"\bexports?\b", text)
     export = _EXPORT.search(text) if len(words) == 1 else None
-    found = _arguments(text, export.end()) if export else None
-    if not export or not found or not _BODY.match(text, found.end):
+    arguments = _parse_arguments(text, export.end()) if export else None
+    if not export or not arguments or not _BODY.match(text, arguments.end):
         return ""
     exported = next(filter(None, export.groups()))
-    if exported not in (name, *NODEJS):
-        return f"exports only {exported}; set spec.runtime.handler to `module.{exported}`, or {_EXPORTED}"
-    known = [each for each in found.names if not re.match(r"this\b", each)]
-    needed = next((number for number, each in enumerate(known) if "=" in each or "..." in each), len(known))
-    return f"defines {exported} with {needed} parameters; {_CALLED}: {_EXPORTED}" if needed > 2 else ""
+    if exported not in (name, *NODEJS_HANDLER_NAMES):
+        return f"exports only {exported}; set spec.runtime.handler to `module.{exported}`, or {_NODEJS_HINT}"
+    parameters = [argument for argument in arguments.names if not re.match(r"this\b", argument)]
+    required = next(
+        (number for number, argument in enumerate(parameters) if "=" in argument or "..." in argument),
+        len(parameters),
+    )
+    return (
+        f"defines {exported} with {required} parameters; {_SIGNATURE_RULE}: {_NODEJS_HINT}"
+        if required > 2
+        else ""
+    )
 
 
-def _go(text: str, name: str) -> str:
-    plain = GO_TEXT.sub("", text)
-    defined = re.search(rf"^func[ \t]+{name}\(", plain, re.MULTILINE)
-    found = _arguments(plain, defined.end()) if defined else None
-    names = found.names if found else ()
+def _go_signature_problem(text: str, name: str) -> str:
+    stripped = GO_STRINGS_AND_COMMENTS.sub("", text)
+    defined = re.search(rf"^func[ \t]+{name}\(", stripped, re.MULTILINE)
+    arguments = _parse_arguments(stripped, defined.end()) if defined else None
+    names = arguments.names if arguments else ()
     if len(names) > 2:
-        return f"defines {name} with {len(names)} parameters; {_CALLED}: {_WITH_CONTEXT}"
+        return f"defines {name} with {len(names)} parameters; {_SIGNATURE_RULE}: {_GO_HINT}"
     return ""
 
 
@@ -305,39 +344,39 @@ class _Arguments(NamedTuple):
     names: Sequence[str]
     """Each argument as it is written, with its default and its type."""
     end: int
-    """Place behind the closing bracket."""
+    """Offset after the closing bracket."""
 
 
-def _arguments(text: str, start: int) -> _Arguments | None:
+def _parse_arguments(text: str, start: int) -> _Arguments | None:
     """Return the arguments of a function, whose opening bracket ends at `start`.
 
     None where strings, comments or types may hold a comma or a bracket.
     """
-    depth, names, began = 0, [], start
-    for found in _MARK.finditer(text, start):
-        mark = found[0]
-        if mark in "([{":
+    depth, names, offset = 0, [], start
+    for match in _ARGUMENT_TOKEN.finditer(text, start):
+        token = match[0]
+        if token in "([{":
             depth += 1
-        elif mark in ")]}" and depth:
+        elif token in ")]}" and depth:
             depth -= 1
-        elif mark in ",)" and not depth:
-            names.append(text[began : found.start()].strip())
-            began = found.end()
-            if mark == ")":
-                return _Arguments([each for each in names if each], began)
-        elif mark not in ",":
+        elif token in ",)" and not depth:
+            names.append(text[offset : match.start()].strip())
+            offset = match.end()
+            if token == ")":
+                return _Arguments([name for name in names if name], offset)
+        elif token not in ",":
             return None
     return None
 
 
-# Tells handlers that read the event's attributes from their first argument, as they could at first.
+# Detects handlers that read event attributes from their first argument, the legacy convention.
 #
-# Such a function begins with HANDLER_EVENT `mixed`. Data may have the same names, and then it is what the
-# handler gets in that mode as well. So a name is enough that data rarely has, or that a dict cannot have.
-# Go's wrapper tells by the type of the argument.
+# Such a function starts with HANDLER_EVENT `mixed`. If the data has a field with the same name, the handler
+# gets that field in this mode as well. So it is enough to find a name that data rarely has, or that a dict
+# cannot have. Go's wrapper decides by the type of the argument.
 
 _ATTRIBUTES: Final = "envelope|id|source|type|subject|time|data"
-_MAYBE: Final = re.compile(rf"source|envelope|\.(?:{_ATTRIBUTES})\b")
+_ENVELOPE_PREFILTER: Final = re.compile(rf"source|envelope|\.(?:{_ATTRIBUTES})\b")
 _UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|any|unknown|object)\b[^,)=]*)?"
 _SLASH_COMMENT: Final = re.compile(r"(?<![:\\])//[^\n]*")
 _COMMENT: Final = re.compile(rf"/\*(?:.*?\*/|(?P<unclosed>.*))|{_SLASH_COMMENT.pattern}", re.DOTALL)
@@ -345,50 +384,52 @@ _COMMENT: Final = re.compile(rf"/\*(?:.*?\*/|(?P<unclosed>.*))|{_SLASH_COMMENT.p
 
 
 def reads_envelope(code: Code, entry: str, handler: str) -> bool:
-    """Return whether the handler's file clearly has it read the event's attributes from the event itself."""
-    if handler.startswith(WEB) or entry not in code or code.members[entry].size > PIECE_BYTES:
+    """Return whether the handler clearly reads event attributes from its event argument."""
+    if handler.startswith(WEB) or entry not in code or code.members[entry].size > CHUNK_BYTES:
         return False
     text, name = code.text(entry), re.escape(handler.rpartition(".")[2])
-    # Most have none of these words, and to look for them is quicker than to leave out comments.
-    if entry.endswith(".go") or not _MAYBE.search(text):
+    # Most files have none of these words, and searching for them is faster than removing comments.
+    if entry.endswith(".go") or not _ENVELOPE_PREFILTER.search(text):
         return False
     if entry.endswith(".py"):
-        return _python_reads(text, name)
-    return _nodejs_reads(text, name) and _nodejs_reads(_COMMENT.sub(_drop_comment, text), name)
+        return _python_reads_envelope(text, name)
+    return _nodejs_reads_envelope(text, name) and _nodejs_reads_envelope(
+        _COMMENT.sub(_drop_comment, text), name
+    )
 
 
-def _drop_comment(found: re.Match[str]) -> str:
-    return "" if found["unclosed"] is None else _SLASH_COMMENT.sub("", found[0])
+def _drop_comment(match: re.Match[str]) -> str:
+    return "" if match["unclosed"] is None else _SLASH_COMMENT.sub("", match[0])
 
 
-def _python_reads(text: str, name: str) -> bool:
+def _python_reads_envelope(text: str, name: str) -> bool:
     defined = re.search(
         rf"^(?:async[ \t]+)?def[ \t]+{name}[ \t]*\(\s*(\w+){_UNTYPED}\s*[,)]", text, re.MULTILINE
     )
     event = defined[1] if defined else ""
     attribute = re.compile(rf"(?<![\w.]){event}\.(?:{_ATTRIBUTES})\b(?!\s*\()")
-    if not event or not (attribute.search(text) or _reads_source(text, event)) or _is_replaced(text, event):
+    if not event or not (attribute.search(text) or _reads_source(text, event)) or _is_reassigned(text, event):
         return False
-    return _reads_source(text, event) or attribute.search(code_of(text)) is not None
+    return _reads_source(text, event) or attribute.search(strip_python_literals(text)) is not None
 
 
-def _nodejs_reads(text: str, name: str) -> bool:
-    """The argument is that of the function by its name, or of the default export."""
+def _nodejs_reads_envelope(text: str, name: str) -> bool:
+    """Check the first argument of the named function, or of the default export."""
     function = r"(?:async\b\s*)?(?:function\b\s*+\w*+\s*+)?"
-    found = re.search(
+    match = re.search(
         rf"\b(?:{name}\s*[=:]\s*{function}|function\s+{name}\s*|(?:export\s+default|exports\s*=)\s*{function})"
         rf"\(?\s*(\w+){_UNTYPED}\s*(?:[,)]|=>)",
         text,
     )
-    if not found or _is_replaced(text, event := found[1]):
+    if not match or _is_reassigned(text, event := match[1]):
         return False
     return bool(
         re.search(rf"(?<![\w.]){event}\s*\??\.\s*(?:envelope|source)\b", text) or _reads_source(text, event)
     )
 
 
-def _is_replaced(text: str, event: str) -> bool:
-    """Return whether the argument's name gets another value, such as the data as an object of a class."""
+def _is_reassigned(text: str, event: str) -> bool:
+    """Return whether the argument is reassigned, for example to a model built from the data."""
     return re.search(rf"(?<![\w.]){event}[ \t]*(?::[ \t]*\w+[ \t]*)?=(?![=>])", text) is not None
 
 

@@ -1,8 +1,8 @@
-"""Says whether an image differs from an earlier one in its last files only, the code, and makes their layer.
+"""Detects images that differ only in their last layer, the code, and creates that layer.
 
-Such an image needs no build. Steps after the code's may change the image's configuration only, and everything
-before it has to be the same. Where the code is compiled, the program follows it. Little is imported here, as
-a small program beside a build's monitor uses it.
+Such an image needs no build. The steps after the code may change only the image configuration, and all steps
+before it must be the same. For compiled code, the program's layer follows the code. This module has few
+imports, because a small program that runs next to the build monitor uses it.
 """
 
 import datetime
@@ -18,29 +18,31 @@ from isal import isal_zlib
 
 from automation.source import go
 
-PLACES: Final = {"COPY code ./code": "app/code", "COPY code ./": "app/code"}
+CODE_FOLDERS: Final = {"COPY code ./code": "app/code", "COPY code ./": "app/code"}
 """Instructions that copy the code, with its folder in the image."""
-_PROGRAM: Final = re.compile(r"COPY --from=build \S+ \./(\S+)")
+_COPY_PROGRAM: Final = re.compile(r"COPY --from=build \S+ \./(\S+)")
 """Instruction that copies a program to `app`, where `COPY code ./` has put the code."""
-_SETTINGS: Final = re.compile(r"(?:ENV|USER|EXPOSE|ENTRYPOINT) .*|WORKDIR /app(?:/.*)?")
-_SEARCH: Final = "RUN ! "
-"""Begins the search for packages with install scripts. It leaves a layer, which `place_of_code` finds, only
-where there are some."""
-_DELETION: Final = ".wh."
+_CONFIG_INSTRUCTION: Final = re.compile(r"(?:ENV|USER|EXPOSE|ENTRYPOINT) .*|WORKDIR /app(?:/.*)?")
+_INSTALL_SCRIPT_CHECK: Final = "RUN ! "
+"""Starts the check for packages with install scripts.
+
+It adds a layer, which `find_code_layer` detects, only if there are such packages.
+"""
+_WHITEOUT_PREFIX: Final = ".wh."
 """Prefix of files that mean a deletion in a layer (OCI image-spec, layer.md, "Whiteouts")."""
 _CONTEXT_CODE: Final = "code/"
 _GZIPPED: Final = ("tar+gzip", "tar.gzip")
-_NO_FILES: Final = "sha256:5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef"
-"""Diff id of a layer without files. Kaniko makes one of each instruction that has none."""
+_EMPTY_LAYER_DIFF_ID: Final = "sha256:5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef"
+"""Diff ID of an empty layer. Kaniko creates one for each instruction that adds no files."""
 
-NOT_REPLACEABLE: Final = 3
+EXIT_NOT_REPLACEABLE: Final = 3
 """Exit status of the program that replaces the layer, for NotReplaceable."""
-NOT_COMPILED: Final = 4
-"""Its exit status for errors in the code, which a build would find as well."""
-FRESH: Final = datetime.timedelta(hours=24)
-"""Time for which an image is reused, and a compiler, so that their fixes arrive a day later at most."""
-COMPILED: Final = "compiled-"
-"""Begins the hash of an image whose code is compiled. The whole is the tag of the compiler's cache."""
+EXIT_COMPILE_ERROR: Final = 4
+"""Its exit status for compile errors, which a build would also report."""
+MAX_REUSE_AGE: Final = datetime.timedelta(hours=24)
+"""How long an image or a compiler is reused, so that fixes to them arrive within a day."""
+COMPILED_HASH_PREFIX: Final = "compiled-"
+"""Prefix of the hash of an image with compiled code. The full hash tags the compiler cache."""
 BLOCK_BYTES: Final = 256 * 1024
 _COMPRESSION: Final = 2
 
@@ -56,49 +58,49 @@ class Layer:
     """Digest of the layer before compression."""
 
 
-class _Packed:
+class _HashingCompressor:
     """Compresses what is written, and hashes it before and after."""
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file, self.size = file, 0
         self.before, self.after = hashlib.sha256(), hashlib.sha256()
-        self._packer = isal_zlib.compressobj(_COMPRESSION, wbits=16 + isal_zlib.MAX_WBITS)
+        self._compressor = isal_zlib.compressobj(_COMPRESSION, wbits=16 + isal_zlib.MAX_WBITS)
 
     def write(self, data: bytes) -> int:
         self.before.update(data)
-        self._keep(self._packer.compress(data))
+        self._write_compressed(self._compressor.compress(data))
         return len(data)
 
-    def _keep(self, packed: bytes) -> None:
-        self.after.update(packed)
-        self.size += self._file.write(packed)
+    def _write_compressed(self, compressed: bytes) -> None:
+        self.after.update(compressed)
+        self.size += self._file.write(compressed)
 
-    def end(self) -> Layer:
-        self._keep(self._packer.flush())
-        digests = (f"sha256:{each.hexdigest()}" for each in (self.after, self.before))
+    def finish(self) -> Layer:
+        self._write_compressed(self._compressor.flush())
+        digests = (f"sha256:{hasher.hexdigest()}" for hasher in (self.after, self.before))
         return Layer(digest=next(digests), diff_id=next(digests), size=self.size)
 
 
 class LayerWriter:
-    """Writes one layer to a file, with the folders in which its files are."""
+    """Writes one layer to a file, including the parent folders of its files."""
 
     def __init__(self, file: IO[bytes]) -> None:
-        self._packed, self._made = _Packed(file), set[str]()
+        self._output, self._folders = _HashingCompressor(file), set[str]()
         self._archive = tarfile.open(  # noqa: SIM115 - closed in `end`
-            fileobj=cast("IO[bytes]", self._packed),  # a stream is only written to
+            fileobj=cast("IO[bytes]", self._output),  # a stream is only written to
             mode="w|",
             bufsize=BLOCK_BYTES,
             format=tarfile.PAX_FORMAT,
         )
 
-    def add_folder(self, path: str, when: int) -> None:
-        """Add a folder and those that it is in, unless they are there."""
-        if not path or path in self._made:
+    def add_folder(self, path: str, mtime: int) -> None:
+        """Add a folder and its parents, unless they were already added."""
+        if not path or path in self._folders:
             return
-        self.add_folder(path.rpartition("/")[0], when)
-        self._made.add(path)
+        self.add_folder(path.rpartition("/")[0], mtime)
+        self._folders.add(path)
         member = tarfile.TarInfo(path)
-        member.type, member.mode, member.mtime = tarfile.DIRTYPE, 0o755, when
+        member.type, member.mode, member.mtime = tarfile.DIRTYPE, 0o755, mtime
         self._archive.addfile(member)
 
     def add(self, member: tarfile.TarInfo, content: IO[bytes] | None) -> None:
@@ -106,49 +108,53 @@ class LayerWriter:
         self.add_folder(member.name.rpartition("/")[0], int(member.mtime))
         self._archive.addfile(member, content)
 
-    def end(self) -> Layer:
-        """Return the layer, which is whole now."""
+    def finish(self) -> Layer:
+        """Close the archive and return the layer."""
         self._archive.close()
-        return self._packed.end()
+        return self._output.finish()
 
 
 class NotReplaceable(Exception):
-    """The last files of an image are not the code, so that a build is needed."""
+    """The last layer of an image is not the code, so a build is needed."""
 
 
-class NotCompiled(Exception):
-    """The code has an error that a build would find as well."""
+class CompileError(Exception):
+    """The code has an error that a build would also report."""
 
 
-def below_code(dockerfile: str, wrapper: Mapping[str, bytes], code: Mapping[str, bytes]) -> str:
-    """Return a hash of all that an image has but its last layer, the code, and the program of it.
+def base_layers_hash(dockerfile: str, wrapper: Mapping[str, bytes], code: Mapping[str, bytes]) -> str:
+    """Return a hash of everything in an image except the code layer and the compiled program.
 
-    Empty: another step follows the code, or a file of the code could be mistaken there. `wrapper` and `code`
-    are the context's files in these folders.
+    Return "" if another step follows the code, or if a code file could be misinterpreted in a layer.
+    `wrapper` and `code` are the context's files in those folders.
     """
-    compiled = go.compilation_of(dockerfile)
-    lines = [*compiled.below, *compiled.image] if compiled else dockerfile.splitlines()
-    copies = [number for number, line in enumerate(lines) if line in PLACES]
-    if len(copies) != 1 or not (compiled or sum(line.startswith("FROM ") for line in lines) == 1):
+    compilation = go.parse_compilation(dockerfile)
+    lines = [*compilation.below, *compilation.image] if compilation else dockerfile.splitlines()
+    copies = [number for number, line in enumerate(lines) if line in CODE_FOLDERS]
+    if len(copies) != 1 or not (compilation or sum(line.startswith("FROM ") for line in lines) == 1):
         return ""
     before, after = lines[: copies[0]], lines[copies[0] + 1 :]
-    if not all(_SETTINGS.fullmatch(line) or line.startswith(_SEARCH) for line in after):
+    if not all(
+        _CONFIG_INSTRUCTION.fullmatch(line) or line.startswith(_INSTALL_SCRIPT_CHECK) for line in after
+    ):
         return ""
     names = [word for line in before if line.startswith("COPY ") for word in line.split()[1:-1]]
-    if any(path.rpartition("/")[2].startswith(_DELETION) for path in code):
+    if any(path.rpartition("/")[2].startswith(_WHITEOUT_PREFIX) for path in code):
         return ""
-    if any(path.startswith("node_modules/") for path in code) and any("package.json" in one for one in names):
-        return ""  # They would lie among the installed packages.
-    total = hashlib.sha256("\n".join(lines).encode() if compiled else dockerfile.encode())
+    if any(path.startswith("node_modules/") for path in code) and any(
+        "package.json" in name for name in names
+    ):
+        return ""  # They would be mixed with the installed packages.
+    hasher = hashlib.sha256("\n".join(lines).encode() if compilation else dockerfile.encode())
     copied = {name.removeprefix(_CONTEXT_CODE) for name in names if name.startswith(_CONTEXT_CODE)}
     for folder, files in (("wrapper", wrapper), ("code", {path: code[path] for path in sorted(copied)})):
         for path, data in sorted(files.items()):
-            total.update(f"{folder}/{path}:{len(data)}:".encode() + data)
-    return (COMPILED if compiled else "") + total.hexdigest()
+            hasher.update(f"{folder}/{path}:{len(data)}:".encode() + data)
+    return (COMPILED_HASH_PREFIX if compilation else "") + hasher.hexdigest()
 
 
 @dataclass(frozen=True, kw_only=True)
-class Pushed:
+class PushedImage:
     """An image in a registry."""
 
     digest: str
@@ -156,30 +162,31 @@ class Pushed:
     """Compressed size; None: not known."""
 
 
-def code_layer(context: IO[bytes], place: str, when: int, file: IO[bytes]) -> Layer:
-    """Write the layer with the code of a build context to a file, as a build would make it.
+def write_code_layer(context: IO[bytes], folder: str, mtime: int, file: IO[bytes]) -> Layer:
+    """Write the layer with a build context's code to a file, as a build would create it.
 
-    All is root's and has the time `when`; modes are those of the context. Raises tarfile.TarError, OSError.
+    All files are owned by root, have the time `mtime`, and keep their modes. Raises tarfile.TarError or
+    OSError.
     """
     layer = LayerWriter(file)
-    layer.add_folder(place, when)
+    layer.add_folder(folder, mtime)
     context.seek(0)
-    with tarfile.open(fileobj=context, mode="r|gz", bufsize=BLOCK_BYTES) as old:
-        for member in old:
+    with tarfile.open(fileobj=context, mode="r|gz", bufsize=BLOCK_BYTES) as archive:
+        for member in archive:
             if member.name.startswith(_CONTEXT_CODE):
-                member.name = f"{place}/{member.name.removeprefix(_CONTEXT_CODE)}"
-                member.mtime = when
-                layer.add(member, old.extractfile(member))
-    return layer.end()
+                member.name = f"{folder}/{member.name.removeprefix(_CONTEXT_CODE)}"
+                member.mtime = mtime
+                layer.add(member, archive.extractfile(member))
+    return layer.finish()
 
 
-def program_layer(program: Path, place: str, when: int, file: IO[bytes]) -> Layer:
+def write_program_layer(program: Path, path: str, mtime: int, file: IO[bytes]) -> Layer:
     """Write the layer with a program to a file, as a build would make it. Raises OSError."""
-    layer, member = LayerWriter(file), tarfile.TarInfo(place)
-    member.mode, member.mtime, member.size = 0o755, when, program.stat().st_size
+    layer, member = LayerWriter(file), tarfile.TarInfo(path)
+    member.mode, member.mtime, member.size = 0o755, mtime, program.stat().st_size
     with program.open("rb") as content:
         layer.add(member, content)
-    return layer.end()
+    return layer.finish()
 
 
 def digest_of(data: bytes) -> str:
@@ -187,58 +194,66 @@ def digest_of(data: bytes) -> str:
     return f"sha256:{hashlib.sha256(data).hexdigest()}"
 
 
-def told(image: str, *, compiled: bool = False) -> str:
-    """Return the line by which logs say that nothing was built, but for a program."""
+def reuse_message(image: str, *, compiled: bool = False) -> str:
+    """Return the log line that reports that an image was reused instead of built."""
     return (
         f"Reusing image {image} with the new code; "
         f"{('only the code is compiled' if compiled else 'no build is needed')}"
     )
 
 
-class CodePlace(NamedTuple):
-    """Where an image has the code."""
+class CodeLocation(NamedTuple):
+    """The location of the code in an image."""
 
     layer: int
     """Number of its layer, from 0."""
     folder: str
     program: str = ""
-    """Path of the program that is compiled of it, which is the next layer; empty: there is none."""
+    """Path of the compiled program, which is in the next layer. Empty if there is none."""
 
 
-def place_of_code(manifest: Mapping[str, Any], config: Mapping[str, Any]) -> CodePlace:
-    """Return where an image has the code, if no other layer with files follows it. Raises NotReplaceable."""
-    made = [
+def find_code_layer(manifest: Mapping[str, Any], config: Mapping[str, Any]) -> CodeLocation:
+    """Return the code's location if only empty layers follow it. Raises NotReplaceable."""
+    instructions = [
         str(step.get("created_by", "")) for step in config.get("history", ()) if not step.get("empty_layer")
     ]
     layers, diff_ids = manifest.get("layers", ()), config["rootfs"]["diff_ids"]
-    if not len(made) == len(layers) == len(diff_ids):
+    if not len(instructions) == len(layers) == len(diff_ids):
         raise NotReplaceable("the image history does not match its layers")
-    last = max((number for number, diff_id in enumerate(diff_ids) if diff_id != _NO_FILES), default=-1)
-    program = _PROGRAM.fullmatch(made[last]) if last > 0 and made[last - 1] == "COPY code ./" else None
-    if last < 0 or not (program or made[last] in PLACES):
+    last = max(
+        (number for number, diff_id in enumerate(diff_ids) if diff_id != _EMPTY_LAYER_DIFF_ID), default=-1
+    )
+    program = (
+        _COPY_PROGRAM.fullmatch(instructions[last])
+        if last > 0 and instructions[last - 1] == "COPY code ./"
+        else None
+    )
+    if last < 0 or not (program or instructions[last] in CODE_FOLDERS):
         raise NotReplaceable(
-            f"the last layer of the image comes from {(made[last] if made else 'an unknown step')!r}"
+            f"the last layer of the image comes from {(instructions[last] if instructions else 'an unknown step')!r}"
         )
     if not layers[last]["mediaType"].endswith(_GZIPPED):
         raise NotReplaceable(f"the code layer has the unsupported media type {layers[last]['mediaType']}")
     if program:
-        return CodePlace(last - 1, "app", f"app/{program[1]}")
-    return CodePlace(last, PLACES[made[last]])
+        return CodeLocation(last - 1, "app", f"app/{program[1]}")
+    return CodeLocation(last, CODE_FOLDERS[instructions[last]])
 
 
-def with_layers(config: Mapping[str, Any], changed: Mapping[int, Layer], created: str) -> dict[str, Any]:
-    """Return an image's configuration with other layers in the places of some."""
+def config_with_layers(
+    config: Mapping[str, Any], replacements: Mapping[int, Layer], created: str
+) -> dict[str, Any]:
+    """Return an image configuration with some layers replaced."""
     diff_ids = list(config["rootfs"]["diff_ids"])
-    for number, layer in changed.items():
+    for number, layer in replacements.items():
         diff_ids[number] = layer.diff_id
     return {**config, "created": created, "rootfs": {**config["rootfs"], "diff_ids": diff_ids}}
 
 
-def with_parts(
-    manifest: Mapping[str, Any], changed: Mapping[int, Layer], config: Mapping[str, Any]
+def manifest_with_layers(
+    manifest: Mapping[str, Any], replacements: Mapping[int, Layer], config: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return an image's manifest with other layers in the places of some, and another configuration."""
+    """Return an image manifest with some layers and the configuration replaced."""
     layers = list(manifest["layers"])
-    for number, layer in changed.items():
+    for number, layer in replacements.items():
         layers[number] = {**layers[number], "digest": layer.digest, "size": layer.size}
     return {**manifest, "config": {**manifest["config"], **config}, "layers": layers}

@@ -1,10 +1,12 @@
-"""Versions of the languages and base images that functions are built on, and when support of each ends. Pure.
+"""Supported language versions and base images, and their end-of-life dates. Pure.
 
-The dates are those of https://devguide.python.org/versions, https://github.com/nodejs/Release,
+The dates come from https://devguide.python.org/versions, https://github.com/nodejs/Release,
 https://go.dev/doc/devel/release (support of a Go version ends with the second release after it, in February
-or August) and https://alpinelinux.org/releases. `make lint` runs this module: it lists versions that end
-within 92 days, and fails if one has ended. Then that version moves to OUTDATED. It also lists languages that
-should have had a newer release by now, which belongs into the table once the wrappers have run on it.
+or August) and https://alpinelinux.org/releases.
+
+`make lint` runs this module. It lists versions that reach end of life within 92 days, and fails if one has.
+Move that version to OUTDATED. It also lists languages that should have a newer release by now. Add the
+release to the table after testing the wrappers with it.
 """
 
 import datetime
@@ -18,7 +20,7 @@ from typing import Final
 from automation.errors import InvalidEvent
 from components.manifests.kaniko import PACKAGE_FILES
 
-ENDS: Final[Mapping[str, Mapping[str, str]]] = {
+END_OF_LIFE: Final[Mapping[str, Mapping[str, str]]] = {
     "python": {
         "3.11": "2027-10-31",
         "3.12": "2028-10-31",
@@ -37,32 +39,32 @@ OUTDATED: Final[Mapping[str, tuple[str, ...]]] = {
     "nodejs": ("16", "18", "20"),
     "go": ("1.20", "1.21", "1.22", "1.23", "1.24", "1.25"),
 }
-"""Versions that have ended. Their names are still accepted, and the oldest newer one is built."""
+"""End-of-life versions. They are still accepted, and the oldest newer version is built."""
 
-MANAGERS: Final[Mapping[str, tuple[str, ...]]] = {
+VERSION_FILES: Final[Mapping[str, tuple[str, ...]]] = {
     "python": (".python-version",),
     "nodejs": (".nvmrc", ".node-version"),
 }
 """Files in which version managers keep a project's version, by language."""
 
-_OFFICIAL: Final = "public.ecr.aws/docker/library"
+_OFFICIAL_IMAGES: Final = "public.ecr.aws/docker/library"
 """Docker's official images, in a registry without accounts and daily pull limits."""
 
 DEFAULTS: Final[Mapping[str, str]] = {"python": "3.14", "nodejs": "24"}
 """Versions of new functions: the newest that most packages are built for."""
 
-EARLIER: Final[Mapping[str, str]] = {"python": "3.11", "nodejs": "22"}
+LEGACY_DEFAULTS: Final[Mapping[str, str]] = {"python": "3.11", "nodejs": "22"}
 """Versions of functions whose last build recorded none: the defaults of the releases that built them."""
 
 IMAGES: Final[Mapping[str, str]] = {
-    "python": f"{_OFFICIAL}/python:{DEFAULTS['python']}-slim",
-    "nodejs": f"{_OFFICIAL}/node:{DEFAULTS['nodejs']}-slim",
-    "go": f"{_OFFICIAL}/golang:1.27-alpine",
-    "alpine": f"{_OFFICIAL}/alpine:3.23",
+    "python": f"{_OFFICIAL_IMAGES}/python:{DEFAULTS['python']}-slim",
+    "nodejs": f"{_OFFICIAL_IMAGES}/node:{DEFAULTS['nodejs']}-slim",
+    "go": f"{_OFFICIAL_IMAGES}/golang:1.27-alpine",
+    "alpine": f"{_OFFICIAL_IMAGES}/alpine:3.23",
 }
 """Images that functions are built on by default."""
 
-_PACE: Final[Mapping[str, tuple[int, int]]] = {
+_RELEASE_CYCLE: Final[Mapping[str, tuple[int, int]]] = {
     "python": (60, 12),
     "nodejs": (36, 12),
     "go": (12, 6),
@@ -70,8 +72,8 @@ _PACE: Final[Mapping[str, tuple[int, int]]] = {
 }
 """Months for which a version is supported, and months from one to the next."""
 
-NOTICE: Final = datetime.timedelta(days=92)
-"""Time before its end from which a version is listed."""
+NOTICE_PERIOD: Final = datetime.timedelta(days=92)
+"""How long before its end of life a version is listed."""
 
 TAG: Final = re.compile(r"(?<=:)\d+(?:\.\d+)*(?=[^/:]*$)")
 """The version in an image's tag."""
@@ -79,8 +81,8 @@ TAG: Final = re.compile(r"(?<=:)\d+(?:\.\d+)*(?=[^/:]*$)")
 
 def tag_version(image: str) -> str:
     """Return the version that an image's tag shows; empty if it shows none."""
-    found = TAG.search(image.partition("@")[0])
-    return found[0] if found else ""
+    match = TAG.search(image.partition("@")[0])
+    return match[0] if match else ""
 
 
 def with_version(image: str, version: str | None) -> str | None:
@@ -96,24 +98,24 @@ def with_version(image: str, version: str | None) -> str | None:
     return match and image[: match.start()] + version + image[match.end() :]
 
 
-def of_runtime(image: str, version: str | None, language: str, runtime: str | None) -> str:
-    """Return the image that a runtime is built on. Raises InvalidEvent if this one has no such version."""
-    if (chosen := with_version(image, version)) is None:
+def image_for_runtime(image: str, version: str | None, language: str, runtime: str | None) -> str:
+    """Return the base image for a runtime. Raises InvalidEvent if the version is not available."""
+    if (versioned := with_version(image, version)) is None:
         raise InvalidEvent(
             f"cannot select runtime {runtime}: this platform builds {language} on the fixed image "
             f"{image}; omit the version"
         )
-    return chosen
+    return versioned
 
 
-def order(version: str) -> tuple[int, ...]:
+def version_key(version: str) -> tuple[int, ...]:
     """Return the sort key of a version."""
     return tuple(int(number) for number in version.split("."))
 
 
-def ending(today: datetime.date, notice: datetime.timedelta = NOTICE) -> Iterator[str]:
-    """Return a sentence for each version that ends before the notice is over."""
-    for name, versions in ENDS.items():
+def end_of_life_warnings(today: datetime.date, notice: datetime.timedelta = NOTICE_PERIOD) -> Iterator[str]:
+    """Yield a message for each version that reaches end of life within the notice period."""
+    for name, versions in END_OF_LIFE.items():
         default = tag_version(IMAGES[name])
         for version, end in versions.items():
             if end <= (today + notice).isoformat():
@@ -124,12 +126,12 @@ def ending(today: datetime.date, notice: datetime.timedelta = NOTICE) -> Iterato
                 )
 
 
-def missing(today: datetime.date) -> Iterator[str]:
-    """Return a sentence for each language whose next version should be out for two months."""
-    for name, versions in ENDS.items():
+def missing_release_warnings(today: datetime.date) -> Iterator[str]:
+    """Yield a message for each language whose next release was due two months ago."""
+    for name, versions in END_OF_LIFE.items():
         newest, end = list(versions.items())[-1]
-        supported, pace = _PACE[name]
-        year, month = divmod(int(end[:4]) * 12 + int(end[5:7]) - 1 - supported + pace, 12)
+        support_months, interval_months = _RELEASE_CYCLE[name]
+        year, month = divmod(int(end[:4]) * 12 + int(end[5:7]) - 1 - support_months + interval_months, 12)
         if today >= datetime.date(year, month + 1, 1) + datetime.timedelta(days=61):
             since = f"{year}-{month + 1:02}"
             yield (
@@ -141,8 +143,10 @@ def missing(today: datetime.date) -> Iterator[str]:
 def main() -> int:
     """Print the versions that end soon or are missing; return 1 if one has ended."""
     today = datetime.datetime.now(datetime.UTC).date()  # noqa: TID251 - a lint command, not the service
-    sys.stdout.writelines(f"{line}\n" for line in (*ending(today), *missing(today)))
-    return int(any(ending(today, datetime.timedelta())))
+    sys.stdout.writelines(
+        f"{line}\n" for line in (*end_of_life_warnings(today), *missing_release_warnings(today))
+    )
+    return int(any(end_of_life_warnings(today, datetime.timedelta())))
 
 
 if __name__ == "__main__":
@@ -159,8 +163,8 @@ if __name__ == "__main__":
 IMAGE: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,400}(?:@sha256:[0-9a-f]{64})?")
 HANDLER: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_./-]{0,249}", re.ASCII)
 
-_END: Final = "ENV HOME=/tmp\nUSER 1000:1000\nEXPOSE 8080\n"
-"""For programs that keep caches and settings at home: only /tmp can be written in a function's container."""
+_FINAL_INSTRUCTIONS: Final = "ENV HOME=/tmp\nUSER 1000:1000\nEXPOSE 8080\n"
+"""HOME is for programs that write caches and settings. Only /tmp is writable in a function."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -188,15 +192,15 @@ class Toolchain:
         return "".join(f"ARG {name}\n" for name in PACKAGE_FILES) if self.private else ""
 
 
-def end(command: Sequence[str], folder: str = "") -> str:
-    """Return the last instructions. The command starts in `folder`, the function's, if it is not there yet.
+def final_instructions(command: Sequence[str], folder: str = "") -> str:
+    """Return the last instructions. The command starts in `folder`, the function's folder, if set.
 
-    So variables such as NODE_OPTIONS and PYTHONPATH may name files by their paths from there.
+    Variables such as NODE_OPTIONS and PYTHONPATH can then use paths relative to it.
     """
-    return f"{f'WORKDIR {folder}{chr(10)}' if folder else ''}{_END}ENTRYPOINT {json.dumps(command)}\n"
+    return f"{f'WORKDIR {folder}{chr(10)}' if folder else ''}{_FINAL_INSTRUCTIONS}ENTRYPOINT {json.dumps(command)}\n"
 
 
-def checked(name: str, value: str, pattern: re.Pattern[str]) -> str:
+def require_match(name: str, value: str, pattern: re.Pattern[str]) -> str:
     """Return the value if it matches the pattern. Raises ValueError."""
     if not pattern.fullmatch(value):
         raise ValueError(f"{name} {value[:100]!r} is invalid; it must match {pattern.pattern}")

@@ -1,8 +1,8 @@
-"""Languages of parsers: their versions, and how a folder's files identify them.
+"""Function languages, their versions, and language detection from a folder's files. Pure.
 
-Pure. Versions without security fixes are still accepted, and built on the oldest newer version, so that older
-senders go on working. A Dockerfile is used only if there is no handler: many folders with a parser.py have
-one for other purposes. The build of each language is in the module of its name.
+End-of-life versions are still accepted and are built on the oldest newer version, so that older clients keep
+working. A Dockerfile is used only if there is no handler, because many folders with a parser.py have one for
+other purposes. The build of each language is in the module named after it.
 """
 
 from collections.abc import Collection, Mapping
@@ -12,22 +12,22 @@ from types import MappingProxyType
 from typing import Final
 
 from automation.source import handler_code, handler_files, language_versions, nodejs_project
-from automation.source.code import Code, held
+from automation.source.code import Code, in_memory
 from components.manifests.function import OWN_SERVER, WEB
 
 
 @dataclass(frozen=True, kw_only=True)
 class Language:
-    """One language that parsers are written in."""
+    """A language that functions can be written in."""
 
     name: str
-    """Name in events; with a version behind it the name of a runtime, such as `python3.11`."""
+    """Name in events. With a version appended, it names a runtime, such as `python3.11`."""
     versions: tuple[str, ...]
     """Versions that are built, oldest first."""
     outdated: tuple[str, ...]
-    """Older versions that events may name; built on the oldest newer one."""
+    """Older versions that events may name. They are built on the oldest newer version."""
     entries: tuple[str, ...]
-    """Files that hold the handler, in the order in which they are looked for."""
+    """Files that may contain the handler, in search order."""
     suffixes: tuple[str, ...]
     """Extensions of source files."""
     manifest: str
@@ -38,19 +38,20 @@ class Language:
         """Every runtime that an event may name."""
         return tuple(f"{self.name}{version}" for version in (*self.outdated, *self.versions))
 
-    def version_of(self, runtime: str | None, present: str = "") -> str | None:
-        """Return the version that is built for a runtime; None without a runtime, or if all are older.
+    def resolve_version(self, runtime: str | None, image_version: str = "") -> str | None:
+        """Return the version to build for a runtime; None without a runtime, or if all are older.
 
-        It is the oldest that is new enough, of `versions` and `present`, the version of the platform's own
-        image.
+        It is the oldest sufficient version among `versions` and `image_version`, the version of the
+        platform's image.
         """
-        asked = (runtime or "").removeprefix(self.name)
-        known = sorted(filter(None, (*self.versions, present)), key=language_versions.order)
+        requested = (runtime or "").removeprefix(self.name)
+        available = sorted(filter(None, (*self.versions, image_version)), key=language_versions.version_key)
         return next(
             (
-                each
-                for each in known
-                if asked and language_versions.order(each) >= language_versions.order(asked)
+                version
+                for version in available
+                if requested
+                and language_versions.version_key(version) >= language_versions.version_key(requested)
             ),
             None,
         )
@@ -58,7 +59,7 @@ class Language:
 
 PYTHON: Final = Language(
     name="python",
-    versions=tuple(language_versions.ENDS["python"]),
+    versions=tuple(language_versions.END_OF_LIFE["python"]),
     outdated=language_versions.OUTDATED["python"],
     entries=handler_files.PYTHON_FILES,
     suffixes=(".py",),
@@ -66,7 +67,7 @@ PYTHON: Final = Language(
 )
 NODEJS: Final = Language(
     name="nodejs",
-    versions=tuple(language_versions.ENDS["nodejs"]),
+    versions=tuple(language_versions.END_OF_LIFE["nodejs"]),
     outdated=language_versions.OUTDATED["nodejs"],
     entries=handler_files.NODEJS_FILES,
     suffixes=(".js", ".mjs", ".cjs"),
@@ -74,7 +75,7 @@ NODEJS: Final = Language(
 )
 GO: Final = Language(
     name="go",
-    versions=tuple(language_versions.ENDS["go"]),
+    versions=tuple(language_versions.END_OF_LIFE["go"]),
     outdated=language_versions.OUTDATED["go"],
     entries=handler_files.GO_FILES,
     suffixes=(".go",),
@@ -90,7 +91,7 @@ RUNTIMES: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
 )
 """Accepted languages, and the runtimes of each."""
 
-UNNAMED: Final = "parser"
+DEFAULT_OBJECT_NAME: Final = "parser"
 """File name of a single object whose key does not have a language's extension."""
 
 DOCKERFILE: Final = Language(
@@ -102,30 +103,30 @@ _SUFFIXES: Final = (
     *(suffix for language in LANGUAGES.values() for suffix in language.suffixes),
     *handler_files.TYPESCRIPT,
 )
-_SHOWN: Final = 10
+_MAX_LISTED_FILES: Final = 10
 
 
 @dataclass(frozen=True, kw_only=True)
-class Detected:
-    """Language of a parser, and the file that holds its handler."""
+class DetectedHandler:
+    """The language of a function, and the file that contains its handler."""
 
     language: Language
     entry: str
-    """Its path; the project's own build may be yet to write it."""
+    """Its path. The project's own build may still have to generate the file."""
     named: str = ""
-    """Handler that the user has named; empty: it was detected."""
+    """The handler that the user configured. Empty if it was detected."""
     application: str = ""
-    """Name of the web application that is the handler; empty: that is a function."""
+    """Name of the web application that is the handler. Empty if the handler is a function."""
 
-    def called(self, paths: Collection[str]) -> str:
-        """Return the handler's name for the wrapper; empty: its language's build has one for it."""
+    def name_for_wrapper(self, paths: Collection[str]) -> str:
+        """Return the handler's name for the wrapper; empty if the language's build supplies it."""
         if self.application == OWN_SERVER:
             return OWN_SERVER
         name = self.named or ("" if self.language is GO else self.application)
-        return handler_files.called(paths, self.entry, name) if name else ""
+        return handler_files.wrapper_handler_name(paths, self.entry, name) if name else ""
 
-    def marked(self, handler: str) -> str:
-        """Return a handler as builds and revisions have it, which tells a web application."""
+    def with_web_prefix(self, handler: str) -> str:
+        """Return a handler as builds and revisions record it, with a prefix for a web application."""
         return f"{WEB}{handler}" if self.application else handler
 
 
@@ -133,238 +134,282 @@ class UnknownLanguage(Exception):
     """The files do not identify a language; the message gives the remedy."""
 
 
-def detect(paths: Collection[str], language: str | None = None, named: str = "") -> Detected:
-    """Return the language and the entry file; `language` and `named` are those in the event, if any.
+def detect(paths: Collection[str], language: str | None = None, named: str = "") -> DetectedHandler:
+    """Return the language and the entry file. `language` and `named` come from the event.
 
-    A named handler is in the file that its name gives. Otherwise it is in the entry file, in the project's
-    main file, in the only source file, or in the only one with a function `handler`. If several languages
-    match, the one whose entry file is named `parser` wins, then one with an entry file at the top. A
-    Dockerfile is used if no language is named and there is no handler. Without both a web application is
-    looked for, and last a command that starts a server. Raises UnknownLanguage.
+    A configured handler is in the file that its name specifies. Otherwise it is in the entry file, the
+    project's main file, the only source file, or the only file with a `handler` function. If several
+    languages match, the one whose entry file is named `parser` wins, then one with a top-level entry file. A
+    Dockerfile is used if no language is specified and there is no handler. If there is neither, detection
+    looks for a web application, and finally for a command that starts a server. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} is not supported; allowed: {', '.join(LANGUAGES)}")
-    code = paths if isinstance(paths, Code) else held(dict.fromkeys(paths, b""))
+    code = paths if isinstance(paths, Code) else in_memory(dict.fromkeys(paths, b""))
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
     if named == OWN_SERVER:
-        return _own_server(code, candidates)
-    found = _found(code, candidates, named)
-    own = language is None and DOCKERFILE.manifest in code
-    if own and not any(each.named or handler_files.is_there(code, each.entry) for each in found):
-        return Detected(language=DOCKERFILE, entry=DOCKERFILE.manifest)
-    if not named and (web := _application(code, found, candidates)):
+        return _detect_custom_server(code, candidates)
+    matches = _find_candidates(code, candidates, named)
+    has_dockerfile = language is None and DOCKERFILE.manifest in code
+    if has_dockerfile and not any(
+        match.named or handler_files.has_handler(code, match.entry) for match in matches
+    ):
+        return DetectedHandler(language=DOCKERFILE, entry=DOCKERFILE.manifest)
+    if not named and (web := _detect_application(code, matches, candidates)):
         return web
-    if len(found) == 1:
-        (only,) = found
-        if named and handler_files.lacks(code, only.entry, function := named.rpartition(".")[2]):
+    if len(matches) == 1:
+        (only,) = matches
+        if named and handler_files.lacks_function(code, only.entry, function := named.rpartition(".")[2]):
             raise UnknownLanguage(
                 f"the handler is set to {named}, but {only.entry} does not define {function}; add it there"
             )
         name = named.rpartition(".")[2]
         is_web = name and handler_code.is_application(code, only.entry, name)
         return replace(only, application=name) if is_web else only
-    if found:
-        raise UnknownLanguage(_ambiguous(found))
-    raise UnknownLanguage(_misnamed(code, candidates, named) if named else _nothing(code, candidates))
+    if matches:
+        raise UnknownLanguage(_ambiguous_language_message(matches))
+    raise UnknownLanguage(
+        _handler_not_found_message(code, candidates, named)
+        if named
+        else _no_handler_message(code, candidates)
+    )
 
 
-def _application(code: Code, found: list[Detected], candidates: list[Language]) -> Detected | None:
-    """Return the project's web application, unless one of the files found may have a handler."""
+def _detect_application(
+    code: Code, matches: list[DetectedHandler], candidates: list[Language]
+) -> DetectedHandler | None:
+    """Return the project's web application, unless one of the matched files may have a handler."""
     web = handler_code.find_application(
-        code, [each.entry for each in found], [each.name for each in candidates]
+        code, [candidate.entry for candidate in matches], [candidate.name for candidate in candidates]
     )
     if web is None:
         return None
     language = LANGUAGES[web.language]
-    entry = _built(code, web.entry, "") if language is NODEJS and web.name != OWN_SERVER else web.entry
-    return Detected(language=language, entry=entry, application=web.name)
+    entry = (
+        _runnable_entry(code, web.entry, "") if language is NODEJS and web.name != OWN_SERVER else web.entry
+    )
+    return DetectedHandler(language=language, entry=entry, application=web.name)
 
 
-def _own_server(code: Code, candidates: list[Language]) -> Detected:
-    """Return the project's own server, which is asked for whatever else it has. Raises UnknownLanguage."""
-    web = handler_code.own_server(code, [each.name for each in candidates])
+def _detect_custom_server(code: Code, candidates: list[Language]) -> DetectedHandler:
+    """Return the project's custom server, regardless of other handlers. Raises UnknownLanguage."""
+    web = handler_code.find_custom_server(code, [candidate.name for candidate in candidates])
     if web is None:
         raise UnknownLanguage(
             f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "
             "was found; add a Procfile with the line `web: COMMAND`, or a `start` script"
         )
-    return Detected(language=LANGUAGES[web.language], entry=web.entry, named=OWN_SERVER, application=web.name)
+    return DetectedHandler(
+        language=LANGUAGES[web.language], entry=web.entry, named=OWN_SERVER, application=web.name
+    )
 
 
-def is_part(code: Code, folder: str, named: str) -> bool:
-    """Return whether the only folder of a project is a part of it, and not just what it was packed in.
+def is_folder_significant(code: Code, folder: str, handler: str) -> bool:
+    """Return whether a project's only folder is part of it, and not just the archive's root.
 
-    It is if the named handler is found only with it, or if the handler's file is a member of it as a package.
+    It is if the configured handler is found only with it, or if the handler's file needs it as its package.
     """
-    inner = code.chosen({path.removeprefix(folder): path for path in code})
+    inner = code.subset({path.removeprefix(folder): path for path in code})
     try:
-        entry = detect(inner, None, named).entry
+        entry = detect(inner, None, handler).entry
     except UnknownLanguage:
         try:
-            return bool(detect(code, None, named))
+            return bool(detect(code, None, handler))
         except UnknownLanguage:
             return False
-    return "." not in named and handler_files.is_member(code, f"{folder}{entry}")
+    return "." not in handler and handler_files.needs_parent_package(code, f"{folder}{entry}")
 
 
-def named_before(code: Code, language: str | None, running: str) -> str:
-    """Return the running handler if a user must have named it; for records without that information.
+def infer_configured_handler(code: Code, language: str | None, running: str) -> str:
+    """Return the running handler if a user must have configured it. Used for older records.
 
-    A user has named it if it is in these files and detection would not find it. In Go a name had no effect.
+    That is the case if it is in these files and detection would not find it. In Go, a configured name had no
+    effect.
     """
     running = running.removeprefix(WEB)
     module, _, function = running.rpartition(".")
     if not module:
         return "" if running in (DOCKERFILE.manifest, OWN_SERVER) else running
     try:
-        there = detect(code, language, running)
+        detected = detect(code, language, running)
     except UnknownLanguage:
         return ""
-    if there.language in (GO, DOCKERFILE):
+    if detected.language in (GO, DOCKERFILE):
         return ""
     try:
-        guessed = detect(code, language).entry == there.entry and function == handler_files.USUAL
+        is_detectable = (
+            detect(code, language).entry == detected.entry and function == handler_files.DEFAULT_HANDLER
+        )
     except UnknownLanguage:
-        guessed = False
-    return "" if guessed else running
+        is_detectable = False
+    return "" if is_detectable else running
 
 
 def object_name(key: str) -> str:
     """Return the file name of a single object: the end of its key if that has a language's extension."""
     name = key.rstrip("/").rpartition("/")[2]
-    return name if name.endswith(_SUFFIXES) else UNNAMED
+    return name if name.endswith(_SUFFIXES) else DEFAULT_OBJECT_NAME
 
 
-def _found(code: Code, candidates: list[Language], named: str) -> list[Detected]:
+def _find_candidates(code: Code, candidates: list[Language], handler: str) -> list[DetectedHandler]:
     """Return the possible languages and entry files: one, if the files are unambiguous."""
-    function = named or handler_files.USUAL
+    function = handler or handler_files.DEFAULT_HANDLER
     entries = {
-        each.name: handler_files.located(code, each.name, named)
-        if "." in named
-        else _entry(code, each, function)
-        for each in candidates
+        candidate.name: handler_files.find_handler_file(code, candidate.name, handler)
+        if "." in handler
+        else _find_entry(code, candidate, function)
+        for candidate in candidates
     }
     if NODEJS in candidates and not any(path for name, path in entries.items() if name != NODEJS.name):
-        entries[NODEJS.name] = _built(code, entries[NODEJS.name], named)
-    if not named and not any(entries.values()):  # a test may be all there is
-        alone = {each.name: handler_files.sources(code, "", each.suffixes) for each in candidates}
-        entries = {name: paths[0] for name, paths in alone.items() if len(paths) == 1}
-    if "." not in named and not any(entries.values()) and PYTHON in candidates:
-        entries = {} if DOCKERFILE.manifest in code else {PYTHON.name: _in_package(code, function)}
-    found = [
-        Detected(language=LANGUAGES[name], entry=path, named=named) for name, path in entries.items() if path
+        entries[NODEJS.name] = _runnable_entry(code, entries[NODEJS.name], handler)
+    if not handler and not any(entries.values()):  # the only file may be named like a test
+        top_level = {
+            candidate.name: handler_files.sources(code, "", candidate.suffixes) for candidate in candidates
+        }
+        entries = {name: paths[0] for name, paths in top_level.items() if len(paths) == 1}
+    if "." not in handler and not any(entries.values()) and PYTHON in candidates:
+        entries = (
+            {} if DOCKERFILE.manifest in code else {PYTHON.name: _find_in_python_package(code, function)}
+        )
+    matches = [
+        DetectedHandler(language=LANGUAGES[name], entry=path, named=handler)
+        for name, path in entries.items()
+        if path
     ]
-    if len(found) > 1:
-        found = [each for each in found if _stem(each.entry) == "parser"] or found
-    if len(found) > 1:
-        found = [
-            each for each in found if _usual(code, each.language).endswith(each.language.suffixes)
-        ] or found
-    return found
+    if len(matches) > 1:
+        matches = [candidate for candidate in matches if _stem(candidate.entry) == "parser"] or matches
+    if len(matches) > 1:
+        matches = [
+            candidate
+            for candidate in matches
+            if _conventional_entry(code, candidate.language).endswith(candidate.language.suffixes)
+        ] or matches
+    return matches
 
 
-def _entry(code: Code, language: Language, function: str) -> str:
-    """Return the file with a handler that is named without its module; empty if the files are ambiguous."""
-    top, folders, main = _usual(code, language, "", function), [""], ""
+def _find_entry(code: Code, language: Language, function: str) -> str:
+    """Return the file with a handler that is named without its module; empty if it is ambiguous."""
+    top, folders, main = _conventional_entry(code, language, "", function), [""], ""
     if _stem(top) == "parser":
         return top
     if language is NODEJS:
-        main = handler_files.main(code)
-        stated = handler_files.script(code, main) if main and not handler_files.is_beside(main) else ""
-        better = (
-            stated
-            and top not in ("", stated)
-            and handler_files.defines(code, top, function)
-            and not handler_files.defines(code, stated, function)
+        main = handler_files.package_main(code)
+        declared = (
+            handler_files.resolve_script(code, main)
+            if main and not handler_files.is_support_file(main)
+            else ""
         )
-        if stated and not better:
-            return stated
+        prefers_top = (
+            declared
+            and top not in ("", declared)
+            and handler_files.defines(code, top, function)
+            and not handler_files.defines(code, declared, function)
+        )
+        if declared and not prefers_top:
+            return declared
         folders += ["src/"]
     elif language is PYTHON and not top:
-        folders += handler_files.packages(code)
+        folders += handler_files.python_package_folders(code)
     for folder in folders:
-        path = _usual(code, language, folder, function) or _telling(code, language, folder, function)
+        path = _conventional_entry(code, language, folder, function) or _only_file_defining(
+            code, language, folder, function
+        )
         if path and not (folder and main and _is_compiled(code, path, function)):
             return path
-    return _in_module(code, function) if language is GO else ""
+    return _find_in_go_modules(code, function) if language is GO else ""
 
 
 def _is_compiled(code: Code, path: str, function: str) -> bool:
-    """Return whether a source is what a script makes the project's main file of, or has no handler."""
+    """Return whether a script compiles this source to the main file, or it has no handler."""
     return path.endswith(handler_files.TYPESCRIPT) and (
-        bool(nodejs_project.written(code)) or not handler_files.defines(code, path, function)
+        bool(nodejs_project.generated_entry(code)) or not handler_files.defines(code, path, function)
     )
 
 
-def _built(code: Code, entry: str, named: str) -> str:
-    """Return the entry file, or the one that the project's own build is to write if no other can run."""
-    written = nodejs_project.written(code, named)
-    if not written or not entry:
-        return written or entry
-    is_handler = handler_files.exports(code.text(entry))
-    runs = is_handler and not nodejs_project.is_tool(code, entry) and nodejs_project.is_plain(code, entry)
-    beside = not named and handler_files.defines(code, entry, handler_files.USUAL)
-    return entry if runs or (beside and nodejs_project.is_library(code, written, entry)) else written
+def _runnable_entry(code: Code, entry: str, handler: str) -> str:
+    """Return the entry file, or the output of the project's build if no other file can run."""
+    generated = nodejs_project.generated_entry(code, handler)
+    if not generated or not entry:
+        return generated or entry
+    is_handler = handler_files.may_export(code.text(entry))
+    runs = (
+        is_handler
+        and not nodejs_project.is_build_tool(code, entry)
+        and nodejs_project.runs_without_compiling(code, entry)
+    )
+    has_default_handler = not handler and handler_files.defines(code, entry, handler_files.DEFAULT_HANDLER)
+    return (
+        entry
+        if runs or (has_default_handler and nodejs_project.is_library(code, generated, entry))
+        else generated
+    )
 
 
-def _in_module(code: Code, function: str) -> str:
+def _find_in_go_modules(code: Code, function: str) -> str:
     """Return the only file with this function in Go modules below the top folder, in a workspace or not."""
     folders = {path.removesuffix(GO.manifest) for path in code if path.endswith(f"/{GO.manifest}")}
-    has = [path for folder in folders if (path := _telling(code, GO, folder, function))]
-    return has[0] if len(has) == 1 else ""
+    matches = [path for folder in folders if (path := _only_file_defining(code, GO, folder, function))]
+    return matches[0] if len(matches) == 1 else ""
 
 
-def _in_package(code: Code, function: str) -> str:
+def _find_in_python_package(code: Code, function: str) -> str:
     """Return the file with this function that is a member of a package at the top, if there is only one."""
     folders = sorted({f"{path.partition('/')[0]}/" for path in code if path.count("/") == 1})
-    found = []
+    matches = []
     for folder in folders:
-        usual = _usual(code, PYTHON, folder, function)
-        has = usual and handler_files.defines(code, usual, function)
-        found.append(usual if has else _telling(code, PYTHON, folder, function))
-    members = [path for path in found if path and handler_files.is_member(code, path)]
+        conventional = _conventional_entry(code, PYTHON, folder, function)
+        is_defined = conventional and handler_files.defines(code, conventional, function)
+        matches.append(conventional if is_defined else _only_file_defining(code, PYTHON, folder, function))
+    members = [path for path in matches if path and handler_files.needs_parent_package(code, path)]
     return members[0] if len(members) == 1 else ""
 
 
-def _usual(code: Code, language: Language, folder: str = "", function: str = handler_files.USUAL) -> str:
-    """Return the file of a folder that is named like an entry file, else its only source file.
+def _conventional_entry(
+    code: Code, language: Language, folder: str = "", function: str = handler_files.DEFAULT_HANDLER
+) -> str:
+    """Return the file in a folder that is named like an entry file, or else its only source file.
 
-    Of several the first one with the function counts: a program's main.py stays beside a new handler.py.
+    If there are several, the first one with the function wins: a program's main.py may exist next to a new
+    handler.py.
     """
     names = (*language.entries, *handler_files.TYPESCRIPT_FILES) if language is NODEJS else language.entries
-    there = [
+    sources_in_folder = [
         path
         for path in handler_files.sources(code, folder, _suffixes(language))
-        if not handler_files.is_beside(path)
+        if not handler_files.is_support_file(path)
     ]
-    named = [path for name in names if (path := f"{folder}{name}") in code]
-    if len(named) > 1 and _stem(named[0]) != "parser":
-        return next((path for path in named if handler_files.defines(code, path, function)), named[0])
-    return named[0] if named else there[0] if len(there) == 1 else ""
+    entry_files = [path for name in names if (path := f"{folder}{name}") in code]
+    if len(entry_files) > 1 and _stem(entry_files[0]) != "parser":
+        return next(
+            (path for path in entry_files if handler_files.defines(code, path, function)), entry_files[0]
+        )
+    return entry_files[0] if entry_files else sources_in_folder[0] if len(sources_in_folder) == 1 else ""
 
 
-def _telling(code: Code, language: Language, folder: str, function: str) -> str:
+def _only_file_defining(code: Code, language: Language, folder: str, function: str) -> str:
     """Return the only file of a folder with this function; files named like tests or tools come last."""
-    has = [
+    matches = [
         path
         for path in handler_files.sources(code, folder, _suffixes(language))
         if handler_files.defines(code, path, function)
     ]
-    has = [path for path in has if not handler_files.is_beside(path)] or has
-    return has[0] if len(has) == 1 else ""
+    matches = [path for path in matches if not handler_files.is_support_file(path)] or matches
+    return matches[0] if len(matches) == 1 else ""
 
 
 def _suffixes(language: Language) -> tuple[str, ...]:
     return (*language.suffixes, *handler_files.TYPESCRIPT) if language is NODEJS else language.suffixes
 
 
-def _misnamed(code: Code, candidates: list[Language], named: str) -> str:
-    sources = [path for each in candidates for path in sorted(code) if path.endswith(_suffixes(each))]
-    there = [path for path in sources if not handler_files.is_beside(path)]
-    rest = f" and {len(there) - _SHOWN} more" if len(there) > _SHOWN else ""
+def _handler_not_found_message(code: Code, candidates: list[Language], handler: str) -> str:
+    sources = [
+        path for candidate in candidates for path in sorted(code) if path.endswith(_suffixes(candidate))
+    ]
+    listed = [path for path in sources if not handler_files.is_support_file(path)]
+    rest = f" and {len(listed) - _MAX_LISTED_FILES} more" if len(listed) > _MAX_LISTED_FILES else ""
     return (
-        f"the handler is set to {named}, but its file was not found; source files: "
-        f"{', '.join(there[:_SHOWN]) or 'none'}{rest}; set spec.runtime.handler to `module.function`"
+        f"the handler is set to {handler}, but its file was not found; source files: "
+        f"{', '.join(listed[:_MAX_LISTED_FILES]) or 'none'}{rest}; set spec.runtime.handler to `module.function`"
     )
 
 
@@ -372,27 +417,27 @@ def _stem(path: str) -> str:
     return PurePosixPath(path).stem
 
 
-def _ambiguous(found: list[Detected]) -> str:
-    entries = ", ".join(each.entry for each in found)
-    names = ", ".join(each.language.name for each in found)
+def _ambiguous_language_message(matches: list[DetectedHandler]) -> str:
+    entries = ", ".join(match.entry for match in matches)
+    names = ", ".join(match.language.name for match in matches)
     return f"{entries} are in different languages; set `language` to one of {names}"
 
 
-def _nothing(paths: Code, candidates: list[Language]) -> str:
+def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
     if not paths:
         return "no files found; add parser.py, parser.js or parser.go"
-    main = handler_files.main(paths) if NODEJS in candidates else ""
-    if main and not handler_files.script(paths, main):
+    main = handler_files.package_main(paths) if NODEJS in candidates else ""
+    if main and not handler_files.resolve_script(paths, main):
         return (
             f"package.json sets main to {main}, which does not exist; add a `build` script that creates "
             f"it, upload it, or name the handler file {NODEJS.entries[0]}"
         )
-    usual = ", ".join(name for each in candidates for name in each.entries)
-    for each in candidates:
-        if each.manifest in paths:
+    entry_names = ", ".join(name for candidate in candidates for name in candidate.entries)
+    for candidate in candidates:
+        if candidate.manifest in paths:
             return (
-                f"{each.manifest} indicates {each.name}, but none of {', '.join(each.entries)} exists; "
-                f"name the handler file {each.entries[0]}"
+                f"{candidate.manifest} indicates {candidate.name}, but none of {', '.join(candidate.entries)} exists; "
+                f"name the handler file {candidate.entries[0]}"
             )
-    first = " or ".join(each.entries[0] for each in candidates)
-    return f"no handler file found (looked for {usual}); name the handler file {first}"
+    first = " or ".join(candidate.entries[0] for candidate in candidates)
+    return f"no handler file found (looked for {entry_names}); name the handler file {first}"

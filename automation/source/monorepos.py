@@ -1,12 +1,12 @@
-"""Finds the function's folder in the code of a monorepo, and refuses packages that are not sent. Pure.
+"""Finds the function's folder in a monorepo, and rejects packages that were not uploaded. Pure.
 
-A function may need packages that lie beside its folder. `kn-lambda deploy` then sends both as they lie in the
-repository, with a file that names the function's folder. Handler, language and manifests are looked for in
-that; package managers find the rest where it is at home.
+A function may need packages outside its folder. `kn-lambda deploy` then uploads both with their repository
+layout, and a file that names the function's folder. The handler, the language and the manifests are detected
+in that folder. Package managers find the rest at the same paths as on the developer's machine.
 
-A project may have packages by their path outside of its folder. No build could find those that are not sent:
-its tools would name a path of the build's machine, or install nothing without a word. At home they are there:
-`kn-lambda dev` runs such projects.
+A project may depend on packages by a path outside its folder. A build cannot find those that were not
+uploaded: its tools would report a path on the build machine, or silently install nothing. They exist on the
+developer's machine, so `kn-lambda dev` runs such projects.
 """
 
 import posixpath
@@ -18,11 +18,17 @@ from typing import Any, Final
 from automation.errors import InvalidEvent
 from automation.source import python
 from automation.source.code import Code
-from automation.source.handler_files import SCRIPTS, InvalidManifest, is_beside, json_of, within
+from automation.source.handler_files import (
+    SCRIPTS,
+    InvalidManifest,
+    is_support_file,
+    read_json,
+    resolve_reference,
+)
 from automation.source.languages import NODEJS, PYTHON, Language
-from automation.source.nodejs_project import TYPES
+from automation.source.nodejs_project import TYPE_IMPORT
 
-FILE: Final = ".funcfolder"
+FOLDER_FILE: Final = ".funcfolder"
 """Names the function's folder in one line."""
 _LOCK: Final = "uv.lock"
 _FOLDER: Final = re.compile(r"[\w@.+-]+(?:/[\w@.+-]+)*", re.ASCII)
@@ -35,71 +41,79 @@ _CONDITIONS: Final = frozenset(("optional", "markers", "marker", "python", "plat
 """Keys of packages that are not always installed."""
 _DEPENDENCY: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
 """A path in package.json."""
-_READ_BYTES: Final = 4 * 1024 * 1024
+_MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
 
 
-def folder_of(code: Code) -> str:
-    """Return the function's folder; empty if the code is the function's alone. Raises InvalidEvent."""
-    if FILE not in code:
+def function_folder(code: Code) -> str:
+    """Return the function's folder; empty if the code is not a monorepo. Raises InvalidEvent."""
+    if FOLDER_FILE not in code:
         return ""
-    said = code[FILE].decode("utf-8", "replace").strip()
-    if said != posixpath.normpath(said) or not _FOLDER.fullmatch(said) or not inside(code, said):
+    folder = code[FOLDER_FILE].decode("utf-8", "replace").strip()
+    if folder != posixpath.normpath(folder) or not _FOLDER.fullmatch(folder) or not files_under(code, folder):
         raise InvalidEvent(
-            f"{FILE} sets the function's directory to {said[:100]!r}; it must be an uploaded directory "
+            f"{FOLDER_FILE} sets the function's directory to {folder[:100]!r}; it must be an uploaded directory "
             "whose path contains only letters, digits, / and @.+-_: rename it"
         )
-    return said
+    return folder
 
 
-def inside(code: Code, folder: str) -> Code:
+def files_under(code: Code, folder: str) -> Code:
     """Return the files of a folder by their paths in it; all files if `folder` is empty."""
     if not folder:
         return code
-    return code.chosen(
+    return code.subset(
         {path.removeprefix(f"{folder}/"): path for path in code if path.startswith(f"{folder}/")}
     )
 
 
-def home(whole: Collection[str], folder: str, *manifests: str) -> str | None:
-    """Return the nearest folder with one of these files, from the function's upwards; None if none has one.
+def find_project_root(repository: Collection[str], folder: str, *manifests: str) -> str | None:
+    """Return the nearest folder with one of these files, searching upwards from the function's.
 
-    Tools look for them so, and an empty text is the top.
+    Package managers search in the same way. Return "" for the top folder, and None if there is no such
+    folder.
     """
-    above = (str(each) for each in (PurePosixPath(folder, "_")).parents)
-    places = ("" if each == "." else each for each in above)
+    parents = (str(parent) for parent in (PurePosixPath(folder, "_")).parents)
+    folders = ("" if parent == "." else parent for parent in parents)
     return next(
-        (each for each in places if any(posixpath.join(each, name) in whole for name in manifests)), None
+        (
+            parent
+            for parent in folders
+            if any(posixpath.join(parent, name) in repository for name in manifests)
+        ),
+        None,
     )
 
 
-def with_lock(code: Code, whole: Code, folder: str) -> Code:
-    """Return a function's files, with the lock of the workspace of uv that it is a member of."""
-    above = (posixpath.normpath(f"{each}/{_LOCK}") for each in PurePosixPath(folder).parents)
-    lock = next((path for path in above if path in whole), None)
-    return code if lock is None or _LOCK in code else code.with_file(_LOCK, whole[lock])
+def with_workspace_lock(code: Code, repository: Code, folder: str) -> Code:
+    """Return a function's files with the lock file of its uv workspace."""
+    candidates = (posixpath.normpath(f"{parent}/{_LOCK}") for parent in PurePosixPath(folder).parents)
+    lock = next((path for path in candidates if path in repository), None)
+    return code if lock is None or _LOCK in code else code.with_file(_LOCK, repository[lock])
 
 
-def refuse(code: Code, language: Language, whole: Collection[str] = (), folder: str = "") -> None:
-    """Raise InvalidManifest if the function certainly needs a package that is not among the files.
+def check_local_packages(
+    code: Code, language: Language, repository: Collection[str] = (), folder: str = ""
+) -> None:
+    """Raise InvalidManifest if the function certainly needs a package that was not uploaded.
 
-    `whole` has the paths of a monorepo's code, and `folder` is the function's there.
+    `repository` has the paths of a monorepo, and `folder` is the function's folder in it.
     """
-    found: Iterator[tuple[str, str]] = iter(())
+    references: Iterator[tuple[str, str]] = iter(())
     if language.name == PYTHON.name:
-        if not (folder and python.PROJECT in whole):
-            _refuse_workspace(code)
-        found = of_python(code)
+        if not (folder and python.PROJECT in repository):
+            _check_workspace_root(code)
+        references = python_local_paths(code)
     elif language.name == NODEJS.name:
-        found = _of_nodejs(code, is_member=bool(folder) and NODEJS.manifest in whole)
-    for name, path in found:
-        place = posixpath.normpath(posixpath.join(folder, path))
-        if not any(each.startswith(f"{place}/") or each == place for each in whole):
-            within(name, path)
+        references = _nodejs_local_paths(code, is_member=bool(folder) and NODEJS.manifest in repository)
+    for name, path in references:
+        target = posixpath.normpath(posixpath.join(folder, path))
+        if not any(file.startswith(f"{target}/") or file == target for file in repository):
+            resolve_reference(name, path)
 
 
-def _refuse_workspace(code: Code) -> None:
+def _check_workspace_root(code: Code) -> None:
     names = workspace_packages(code)
-    if names and "workspace" not in _uv(code):
+    if names and "workspace" not in _uv_settings(code):
         raise InvalidManifest(
             f"pyproject.toml depends on the workspace package {names[0]}, but the workspace root was not "
             "uploaded; run kn-lambda deploy in a Git repository, which uploads the required workspace "
@@ -108,45 +122,45 @@ def _refuse_workspace(code: Code) -> None:
 
 
 def workspace_packages(code: Mapping[str, bytes]) -> list[str]:
-    """Return the packages that a project has from its workspace of uv."""
-    sources = _uv(code).get("sources")
-    found = sources.items() if isinstance(sources, dict) else ()
-    return [name for name, each in found if isinstance(each, dict) and each.get("workspace")]
+    """Return the packages that a project gets from its uv workspace."""
+    sources = _uv_settings(code).get("sources")
+    items = sources.items() if isinstance(sources, dict) else ()
+    return [name for name, source in items if isinstance(source, dict) and source.get("workspace")]
 
 
-def _uv(code: Mapping[str, bytes]) -> dict[str, Any]:
-    found = python.toml_of(code, python.PROJECT).get("tool", {}).get("uv", {})
-    return found if isinstance(found, dict) else {}
+def _uv_settings(code: Mapping[str, bytes]) -> dict[str, Any]:
+    settings = python.read_toml(code, python.PROJECT).get("tool", {}).get("uv", {})
+    return settings if isinstance(settings, dict) else {}
 
 
-def of_python(code: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
+def python_local_paths(code: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
     """Yield the relative paths of packages, each with the file that names it."""
-    files = python.needs_of(code, "").files
+    files = python.detect_dependencies(code, "").files
     if python.REQUIREMENTS in files:
-        found = map(_REQUIREMENT.fullmatch, python.lines_of(code, python.REQUIREMENTS))
-        yield from ((python.REQUIREMENTS, match[1]) for match in found if match)
+        matches = map(_REQUIREMENT.fullmatch, python.requirement_lines(code, python.REQUIREMENTS))
+        yield from ((python.REQUIREMENTS, match[1]) for match in matches if match)
     for name in {python.PROJECT, "Pipfile"} & {*files}:
-        for each in python.sources_of(python.toml_of(code, name)):
-            path = each.get("path")
-            if isinstance(path, str) and not path.startswith("/") and not each.keys() & _CONDITIONS:
+        for source in python.package_sources(python.read_toml(code, name)):
+            path = source.get("path")
+            if isinstance(path, str) and not path.startswith("/") and not source.keys() & _CONDITIONS:
                 yield name, path
 
 
-def _of_nodejs(code: Code, *, is_member: bool) -> Iterator[tuple[str, str]]:
+def _nodejs_local_paths(code: Code, *, is_member: bool) -> Iterator[tuple[str, str]]:
     """Yield the relative paths of packages that the code imports: npm installs the others as empty links."""
-    package = json_of(code, NODEJS.manifest) if NODEJS.manifest in code else {}
-    wanted = package.get("dependencies") if isinstance(package, dict) else None
-    if not isinstance(wanted, dict):
+    package = read_json(code, NODEJS.manifest) if NODEJS.manifest in code else {}
+    dependencies = package.get("dependencies") if isinstance(package, dict) else None
+    if not isinstance(dependencies, dict):
         return
     is_top = package.get("workspaces") or "pnpm-workspace.yaml" in code or is_member
-    for name, said in wanted.items():
-        if str(said).startswith("workspace:") and not is_top:
+    for name, spec in dependencies.items():
+        if str(spec).startswith("workspace:") and not is_top:
             raise InvalidManifest(
                 f"package.json depends on the workspace package {name}, but the workspace root was not "
                 "uploaded; deploy the root and specify the handler relative to it, such as "
                 "apps/orders/index.handler"
             )
-        path = _DEPENDENCY.fullmatch(str(said))
+        path = _DEPENDENCY.fullmatch(str(spec))
         if path and _is_imported(code, name):
             yield NODEJS.manifest, path[1]
 
@@ -156,10 +170,12 @@ def _is_imported(code: Code, package: str) -> bool:
     sources = [
         path
         for path in code
-        if path.endswith(SCRIPTS) and not is_beside(path) and "node_modules" not in path.split("/")
+        if path.endswith(SCRIPTS) and not is_support_file(path) and "node_modules" not in path.split("/")
     ]
-    if sum(code.members[path].size for path in sources) > _READ_BYTES:
+    if sum(code.members[path].size for path in sources) > _MAX_SEARCH_BYTES:
         return False
     name = re.escape(package)
     imported = re.compile(rf"""\b(?:require\s*\(|import\s*\(|from|import)\s*['"]{name}['"/]""")
-    return any(imported.search(TYPES.sub("", code[path].decode("utf-8", "replace"))) for path in sources)
+    return any(
+        imported.search(TYPE_IMPORT.sub("", code[path].decode("utf-8", "replace"))) for path in sources
+    )

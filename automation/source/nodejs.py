@@ -1,16 +1,17 @@
-"""Builds functions in JavaScript and TypeScript: the handler's name and the Dockerfile. Pure.
+"""Builds JavaScript and TypeScript functions: the handler's name and the Dockerfile. Pure.
 
-Packages are installed by the tool that wrote the lock (nodejs_project.py), with the whole project in place.
-If only manifests can affect the installation, it is a layer of its own before the code. Packages with install
-scripts are then installed again with the project in place, as on its author's machine. npm's hidden lock
-lists these packages; for other tools the build searches the installed packages.
+The tool that wrote the lock file installs the packages (nodejs_project.py), with the whole project in place.
+If only manifests can affect the installation, it is a separate layer before the code. Packages with install
+scripts are then installed again with the project in place, as on the developer's machine. npm's hidden lock
+file lists these packages. For other tools, the build searches the installed packages.
 
-A project that cannot run as it is gets a stage before that. It runs the project's own `build` script with
-developers' dependencies, or else compiles its TypeScript (runtimes/nodejs/wrapper/compile_typescript.js). The
-function's image has the files that this stage leaves, in place of those that were sent.
+A project that cannot run as it is gets an earlier stage. That stage runs the project's `build` script with
+development dependencies, or else compiles its TypeScript (runtimes/nodejs/wrapper/compile_typescript.js). The
+function's image has that stage's output instead of the uploaded files.
 
-Without a script `build` it is the one that names `main` as its output, or one such as `compile` or `prepare`
-that runs a compiler. The project's own `prepare` runs last and may fail: then the files are as before it.
+Without a `build` script, the build uses the script that names `main` as its output, or one such as `compile`
+or `prepare` that runs a compiler. The project's own `prepare` script runs last. If it fails, its changes are
+reverted.
 """
 
 import posixpath
@@ -23,20 +24,20 @@ from typing import Final, NamedTuple
 
 from automation.source import monorepos
 from automation.source.code import Code
-from automation.source.handler_files import TYPESCRIPT, InvalidManifest, package_of
-from automation.source.language_versions import IMAGE, Toolchain, checked, end
+from automation.source.handler_files import TYPESCRIPT, InvalidManifest, read_package_json
+from automation.source.language_versions import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.nodejs_project import (
     COMPILER,
-    GROUPS,
+    DEPENDENCY_GROUPS,
     TYPESCRIPT_COMPILER,
     Packages,
+    build_script_name,
     has_build,
-    has_metadata,
-    is_plain,
-    is_used,
+    imports_build_output,
     lacks_compiler,
-    name_of,
-    read,
+    needs_decorator_metadata,
+    read_packages,
+    runs_without_compiling,
 )
 from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
@@ -45,80 +46,85 @@ HANDLER: Final = re.compile(r"[A-Za-z0-9_@(\[][A-Za-z0-9_@+=,()\[\]./-]{0,300}")
 _SCRIPT: Final = re.compile(r"[\w:.-]+", re.ASCII)
 _MANIFEST: Final = "package.json"
 _LOCK: Final = "package-lock.json"
-_PLACE: Final = re.compile(r"[\w@.+-]+(?:/[\w@.+-]+)*", re.ASCII)
-_ENDINGS: Final = (".js", ".mjs", ".cjs", ".ts", ".mts", ".cts")
+_FOLDER_PATTERN: Final = re.compile(r"[\w@.+-]+(?:/[\w@.+-]+)*", re.ASCII)
+_EXTENSIONS: Final = (".js", ".mjs", ".cjs", ".ts", ".mts", ".cts")
 """Extensions of modules, in the order in which the wrapper tries them."""
 _WITHOUT_GIT: Final = re.compile(r"slim|alpine")
 
 _COPY_WRAPPER: Final = "COPY wrapper ../wrapper\n"
 _COPY_CODE: Final = "COPY code ./\n"
-_COPY_MADE: Final = "COPY --from=build /app/code ./\n"
+_COPY_BUILD_OUTPUT: Final = "COPY --from=build /app/code ./\n"
 
 # npm 12 installs packages from git and URLs, and runs scripts, only with options that older versions ignore.
-_NPM: Final = "--no-audit --no-fund --no-update-notifier --fetch-retries=5"
-_ALLOWED: Final = " --allow-git=all --allow-remote=all"
-_ALL_SCRIPTS: Final = " --dangerously-allow-all-scripts=true"
-_QUIET_YARN: Final = "export YARN_ENABLE_SCRIPTS=false && "
+_NPM_FLAGS: Final = "--no-audit --no-fund --no-update-notifier --fetch-retries=5"
+_ALLOW_REMOTE_FLAGS: Final = " --allow-git=all --allow-remote=all"
+_ALLOW_SCRIPTS_FLAG: Final = " --dangerously-allow-all-scripts=true"
+_YARN_NO_SCRIPTS: Final = "export YARN_ENABLE_SCRIPTS=false && "
 _YARN_CREDENTIALS: Final = 'ln -s "${NPM_CONFIG_USERCONFIG%/*}/.yarnrc.yml" ../.yarnrc.yml'
 """Yarn 2 and newer has no variable for the path of a settings file, but reads those of all parent folders."""
-_SCRIPTED: Final = (
+_FIND_INSTALL_SCRIPTS: Final = (
     "find node_modules -name binding.gyp; "
     """find node_modules -name package.json -exec grep -lE '"(pre|post)?install"' {} +"""
 )
 """Lists packages that may have install scripts."""
 
 
-def files(
+def generate_files(
     code: Mapping[str, bytes],
     tools: Toolchain,
     entry: str,
     named: str = "",
-    whole: Mapping[str, bytes] = MappingProxyType({}),
+    repository: Mapping[str, bytes] = MappingProxyType({}),
     folder: str = "",
 ) -> tuple[str, dict[str, bytes]]:
     """Return the handler's name and the generated files for an entry file.
 
-    `named` is the handler in the event, if there is one. `whole` is the code of a monorepo, and `folder` the
-    function's there. Raises InvalidManifest.
+    `named` is the handler in the event, if any. `repository` is the code of a monorepo, and `folder` is the
+    function's folder in it. Raises InvalidManifest.
     """
-    made = entry not in code
+    is_generated = entry not in code
     is_server = named == OWN_SERVER
-    built = has_build(code) if is_server else made or is_used(code, entry)
-    # Packages beside the function are imported by name, which a search in their sources could not follow.
-    beside = any(path.endswith(TYPESCRIPT) and not path.startswith(f"{folder}/") for path in whole if folder)
-    compiled = not (built or is_server) and (
-        not is_plain(code, entry, tools.base_image) or (beside and entry.endswith(TYPESCRIPT))
+    needs_build = has_build(code) if is_server else is_generated or imports_build_output(code, entry)
+    # Packages outside the function's folder are imported by name, which a source search cannot follow.
+    has_shared_typescript = any(
+        path.endswith(TYPESCRIPT) and not path.startswith(f"{folder}/") for path in repository if folder
     )
-    handler = named or f"{_stem(entry) if made or compiled else _module(code, entry)}.handler"
+    needs_compile = not (needs_build or is_server) and (
+        not runs_without_compiling(code, entry, tools.base_image)
+        or (has_shared_typescript and entry.endswith(TYPESCRIPT))
+    )
+    handler = named or f"{_stem(entry) if is_generated or needs_compile else _module(code, entry)}.handler"
     if not HANDLER.fullmatch(handler):
         raise InvalidManifest(f"the path of the handler file {entry} must not contain spaces; rename it")
     git = not _WITHOUT_GIT.search(tools.base_image)
-    home = _home(code, whole, folder)
+    root = _find_project_root(code, repository, folder)
 
-    def packages_of(*, development: bool = False) -> Packages | None:
-        found = read(home.project, git=git, development=development)
-        if home.linked or (found and home.place):
-            return replace(found or Packages(), manifests=(), place=home.place, linked=home.linked)
-        return replace(found, member=home.member) if found else None
+    def project_packages_for(*, development: bool = False) -> Packages | None:
+        project_packages = read_packages(root.project, git=git, development=development)
+        if root.linked or (project_packages and root.place):
+            return replace(project_packages or Packages(), manifests=(), place=root.place, linked=root.linked)
+        return replace(project_packages, member=root.member) if project_packages else None
 
-    packages = packages_of()
-    own = {}
+    packages = project_packages_for()
+    manifests = {}
     if packages:
-        own = {f"manifests/unprepared/{path}": data for path, data in packages.unprepared.items()}
-        own |= {f"manifests/own/{path}": home.project[path] for path in packages.unprepared}
-    before = ""
-    if compiled:
-        before = _compiling(tools, posixpath.join(folder, entry), metadata=has_metadata(whole or code))
-    if built:
-        needed = packages_of(development=True)
-        if lacks_compiler(code, locked=bool(needed and needed.lock)):
+        manifests = {f"manifests/unprepared/{path}": data for path, data in packages.unprepared.items()}
+        manifests |= {f"manifests/own/{path}": root.project[path] for path in packages.unprepared}
+    build_stage = ""
+    if needs_compile:
+        build_stage = _typescript_stage(
+            tools, posixpath.join(folder, entry), metadata=needs_decorator_metadata(repository or code)
+        )
+    if needs_build:
+        dev_packages = project_packages_for(development=True)
+        if lacks_compiler(code, locked=bool(dev_packages and dev_packages.lock)):
             raise InvalidManifest(
-                f"the {name_of(code)} script in package.json runs tsc, but no dependency provides it; run "
+                f"the {build_script_name(code)} script in package.json runs tsc, but no dependency provides it; run "
                 "`npm install --save-dev typescript`"
             )
-        before = _building(tools, entry, needed, folder, name_of(code))
-    text = dockerfile(tools, handler, packages, before, folder)
-    return handler, {**own, "Dockerfile": text.encode()}
+        build_stage = _build_script_stage(tools, entry, dev_packages, folder, build_script_name(code))
+    text = dockerfile(tools, handler, packages, build_stage, folder)
+    return handler, {**manifests, "Dockerfile": text.encode()}
 
 
 def _stem(entry: str) -> str:
@@ -128,11 +134,13 @@ def _stem(entry: str) -> str:
 def _module(code: Mapping[str, bytes], entry: str) -> str:
     """Return the entry file without its extension, unless the wrapper would then load another file."""
     stem = _stem(entry)
-    return stem if next((end for end in _ENDINGS if stem + end in code), "") == entry[len(stem) :] else entry
+    return (
+        stem if next((end for end in _EXTENSIONS if stem + end in code), "") == entry[len(stem) :] else entry
+    )
 
 
-class _Home(NamedTuple):
-    """The project whose packages a function has: its own, or that of the nearest folder above."""
+class _ProjectRoot(NamedTuple):
+    """The project that provides a function's packages: its own, or the nearest one above it."""
 
     project: Mapping[str, bytes]
     place: str = ""
@@ -143,157 +151,180 @@ class _Home(NamedTuple):
     """Folders of other packages, whose files may be imported, each with its lock for npm."""
 
 
-def _home(code: Mapping[str, bytes], whole: Mapping[str, bytes], folder: str) -> _Home:
-    if not isinstance(whole, Code) or not folder:
-        return _Home(code)
-    place = monorepos.home(whole, folder, _MANIFEST)
-    if _MANIFEST in whole and (package_of(whole).get("workspaces") or "pnpm-workspace.yaml" in whole):
-        return _Home(whole, member=place or "")
-    needy = {
+def _find_project_root(
+    code: Mapping[str, bytes], repository: Mapping[str, bytes], folder: str
+) -> _ProjectRoot:
+    if not isinstance(repository, Code) or not folder:
+        return _ProjectRoot(code)
+    root = monorepos.find_project_root(repository, folder, _MANIFEST)
+    if _MANIFEST in repository and (
+        read_package_json(repository).get("workspaces") or "pnpm-workspace.yaml" in repository
+    ):
+        return _ProjectRoot(repository, member=root or "")
+    with_dependencies = {
         path.removesuffix(_MANIFEST).rstrip("/")
-        for path in whole
+        for path in repository
         if posixpath.basename(path) == _MANIFEST
         and "node_modules" not in path.split("/")
-        and any(map(package_of(whole, path).get, GROUPS[:3]))
+        and any(map(read_package_json(repository, path).get, DEPENDENCY_GROUPS[:3]))
     }
-    others = sorted(each for each in needy if each != place and (not each or _PLACE.fullmatch(each)))
-    if place is None:
+    others = sorted(
+        candidate
+        for candidate in with_dependencies
+        if candidate != root and (not candidate or _FOLDER_PATTERN.fullmatch(candidate))
+    )
+    if root is None:
         if not others:
-            return _Home(code)
-        place = others.pop(0)
-    linked = {each or ".": _LOCK if posixpath.join(each, _LOCK) in whole else "" for each in others}
-    return _Home(monorepos.inside(whole, place), place, linked=linked)
+            return _ProjectRoot(code)
+        root = others.pop(0)
+    linked = {
+        candidate or ".": _LOCK if posixpath.join(candidate, _LOCK) in repository else ""
+        for candidate in others
+    }
+    return _ProjectRoot(monorepos.files_under(repository, root), root, linked=linked)
 
 
 def dockerfile(
-    tools: Toolchain, handler: str, packages: Packages | None, before: str = "", folder: str = ""
+    tools: Toolchain, handler: str, packages: Packages | None, build_stage: str = "", folder: str = ""
 ) -> str:
-    """Return the Dockerfile of a Node.js function; packages are in the code's folder. Raises ValueError.
+    """Return the Dockerfile of a Node.js function. Raises ValueError.
 
-    `before` is the stage that makes the code, if there is one; `folder` is the function's in a monorepo.
+    Packages are installed in the code's folder. `build_stage` is the stage that generates the code, if any.
+    `folder` is the function's folder in a monorepo.
     """
-    steps = _steps(packages, tools, _COPY_MADE if before else _COPY_CODE)
-    command = ["node", *(["--enable-source-maps"] if before else []), "/app/wrapper/main.js"]
+    steps = _install_steps(packages, tools, _COPY_BUILD_OUTPUT if build_stage else _COPY_CODE)
+    command = ["node", *(["--enable-source-maps"] if build_stage else []), "/app/wrapper/main.js"]
     return (
-        f"{before}FROM {checked('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
+        f"{build_stage}FROM {require_match('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
         "ENV NODE_ENV=production PORT=8080\n"
-        f"WORKDIR /app/code\n{''.join(steps)}{'' if before or not packages else _prepare(packages)}"
-        f'ENV HANDLER="{checked("handler", handler, HANDLER)}"\n'
-        f"{end(command, posixpath.join('/app/code', folder).rstrip('/'))}"
+        f"WORKDIR /app/code\n{''.join(steps)}{'' if build_stage or not packages else _prepare_step(packages)}"
+        f'ENV HANDLER="{require_match("handler", handler, HANDLER)}"\n'
+        f"{final_instructions(command, posixpath.join('/app/code', folder).rstrip('/'))}"
     )
 
 
-def _building(tools: Toolchain, entry: str, packages: Packages | None, folder: str, script: str) -> str:
-    """Return the stage that runs the project's own build. Developers' packages stay in it."""
-    known = packages or Packages()
-    steps = "".join(_steps(packages, tools, _COPY_CODE))
-    # In a workspace they are in its top folder, too.
+def _build_script_stage(
+    tools: Toolchain, entry: str, packages: Packages | None, folder: str, script: str
+) -> str:
+    """Return the stage that runs the project's build script. Development packages stay in it."""
+    effective = packages or Packages()
+    steps = "".join(_install_steps(packages, tools, _COPY_CODE))
+    # In a workspace, they are also in its top folder.
     installed = [
-        posixpath.relpath(posixpath.join(known.place, each), folder or ".") for each in known.folders
+        posixpath.relpath(posixpath.join(effective.place, path), folder or ".") for path in effective.folders
     ]
-    remove = "".join(f' && rm -rf "{each}"' for each in installed)
-    checked("script", script, _SCRIPT)
+    remove = "".join(f' && rm -rf "{path}"' for path in installed)
+    require_match("script", script, _SCRIPT)
     return (
-        f"{_stage(tools)}{steps}{_prepare(known)}"
-        f"RUN cd {posixpath.normpath(f'code/{folder}')} && {_tool(known, _mirror(tools))} run {script} && "
-        f"(ls -d {checked('entry', _stem(entry), HANDLER)}* > /dev/null || "
+        f"{_stage_header(tools)}{steps}{_prepare_step(effective)}"
+        f"RUN cd {posixpath.normpath(f'code/{folder}')} && {_tool_command(effective, _mirror(tools))} run {script} && "
+        f"(ls -d {require_match('entry', _stem(entry), HANDLER)}* > /dev/null || "
         f"(echo 'error: the script {script} has not written {entry}' && exit 1)){remove}\n"
     )
 
 
-def _compiling(tools: Toolchain, entry: str, *, metadata: bool) -> str:
+def _typescript_stage(tools: Toolchain, entry: str, *, metadata: bool) -> str:
     """Return the stage that compiles TypeScript. Its first layers are the same for all functions."""
     registry = f"--registry={mirror} " if (mirror := _mirror(tools)) else ""
     packages = f"{COMPILER} {TYPESCRIPT_COMPILER}" if metadata else COMPILER
     return (
-        f"{_stage(tools)}WORKDIR /app/compiler\n"
-        f"RUN npm install --no-package-lock --ignore-scripts {_NPM} {registry}{packages}\n"
+        f"{_stage_header(tools)}WORKDIR /app/compiler\n"
+        f"RUN npm install --no-package-lock --ignore-scripts {_NPM_FLAGS} {registry}{packages}\n"
         f"WORKDIR /app/code\n{_COPY_WRAPPER}{_COPY_CODE}WORKDIR /app\n"
-        f"RUN cd code && node ../wrapper/compile_typescript.js {checked('entry', entry, HANDLER)}\n"
+        f"RUN cd code && node ../wrapper/compile_typescript.js {require_match('entry', entry, HANDLER)}\n"
     )
 
 
-def _stage(tools: Toolchain) -> str:
-    image = checked("base_image", tools.base_image, IMAGE)
+def _stage_header(tools: Toolchain) -> str:
+    image = require_match("base_image", tools.base_image, IMAGE)
     return f"FROM {image} AS build\n{tools.arguments}WORKDIR /app/code\n"
 
 
 def _mirror(tools: Toolchain) -> str:
-    return checked("mirror", tools.mirror, INDEX_URL) if tools.mirror else ""
+    return require_match("mirror", tools.mirror, INDEX_URL) if tools.mirror else ""
 
 
-def _steps(packages: Packages | None, tools: Toolchain, copy_code: str) -> list[str]:
+def _install_steps(packages: Packages | None, tools: Toolchain, copy_code: str) -> list[str]:
     """Return the instructions in the order that makes best use of the layer cache."""
     copy_code = f"{_COPY_WRAPPER}{copy_code}"
     if packages is None:
         return [copy_code, "WORKDIR /app\n"]
-    install = _command(packages, _mirror(tools))
-    if tools.private and _is_new_yarn(packages):
+    install = _install_command(packages, _mirror(tools))
+    if tools.private and _is_yarn_berry(packages):
         install = f"{_YARN_CREDENTIALS} && {install} && rm ../.yarnrc.yml"
     if not packages.manifests:
         remove = "".join(f'rm -rf "{folder}" && ' for folder in packages.foreign)
         steps = [
             copy_code,
-            *_around(packages, _mirror(tools)),
-            *_unprepared(packages, f"RUN {remove}{install}\n"),
+            *_linked_package_steps(packages, _mirror(tools)),
+            *_install_without_prepare(packages, f"RUN {remove}{install}\n"),
         ]
     else:
         names = " ".join(f"code/{name}" for name in packages.manifests)
-        quiet = f"{_QUIET_YARN}{install}" if _is_new_yarn(packages) else f"{install} --ignore-scripts"
-        steps = [f"COPY {names} ./\n", f"RUN {quiet}\n", copy_code]
+        without_scripts = (
+            f"{_YARN_NO_SCRIPTS}{install}" if _is_yarn_berry(packages) else f"{install} --ignore-scripts"
+        )
+        steps = [f"COPY {names} ./\n", f"RUN {without_scripts}\n", copy_code]
         if packages.maybe_scripts:
-            whole = "! grep -q hasInstallScript node_modules/.package-lock.json"
+            no_scripts_check = "! grep -q hasInstallScript node_modules/.package-lock.json"
             if packages.tool != "npm":
-                whole = f"! ({_SCRIPTED}) | grep -q ."
-            steps += _unprepared(packages, f"RUN {whole} || (rm -rf node_modules && {install})\n")
+                no_scripts_check = f"! ({_FIND_INSTALL_SCRIPTS}) | grep -q ."
+            steps += _install_without_prepare(
+                packages, f"RUN {no_scripts_check} || (rm -rf node_modules && {install})\n"
+            )
     return [*steps, "WORKDIR /app\n"]
 
 
-def _around(packages: Packages, mirror: str) -> list[str]:
-    """Return what the packages that a project links to need, and the change to the project's folder."""
-    linked = {folder: _command(Packages(lock=lock), mirror) for folder, lock in packages.linked.items()}
+def _linked_package_steps(packages: Packages, mirror: str) -> list[str]:
+    """Return the steps that install linked packages and change to the project's folder."""
+    linked = {
+        folder: _install_command(Packages(lock=lock), mirror) for folder, lock in packages.linked.items()
+    }
     return [
         *(f"RUN cd {folder} && {install}\n" for folder, install in linked.items()),
         *([f"WORKDIR /app/code/{packages.place}\n"] if packages.place else []),
     ]
 
 
-def _command(packages: Packages, mirror: str) -> str:
-    """Return the command that installs the packages; it fails if package.json and the lock disagree.
+def _install_command(packages: Packages, mirror: str) -> str:
+    """Return the install command. It fails if package.json and the lock file disagree.
 
-    Functions get a newer Node.js where the one that they name is not supported any more, so none is refused.
+    Engine checks are off, because functions get a newer Node.js if the version that they name is no longer
+    supported.
     """
     registry = f" --registry={mirror}" if mirror else ""
-    tool = _tool(packages, mirror)
+    tool = _tool_command(packages, mirror)
     if packages.tool == "npm":
         command = "ci" if packages.lock else "install --no-package-lock"
         groups = "--include=dev" if packages.development else "--omit=dev"
-        scripts = _ALL_SCRIPTS if packages.allow_scripts else ""
+        scripts = _ALLOW_SCRIPTS_FLAG if packages.allow_scripts else ""
         member = f" --workspace={packages.member} --include-workspace-root" if packages.member else ""
         engines = " --engine-strict=false" if packages.strict else ""
-        return f"{tool} {command} {groups} {_NPM}{_ALLOWED}{scripts}{engines}{member}{registry}"
-    wanted = "=false" if packages.development else ""
+        return (
+            f"{tool} {command} {groups} {_NPM_FLAGS}{_ALLOW_REMOTE_FLAGS}{scripts}{engines}{member}{registry}"
+        )
+    production_value = "=false" if packages.development else ""
     if packages.tool == "pnpm":
         frozen = "--frozen-lockfile" if packages.lock else "--no-frozen-lockfile"
         scripts = " --config.dangerouslyAllowAllBuilds=true" if packages.allow_scripts else ""
         engines = " --config.engine-strict=false" if packages.strict else ""
-        return f"{tool} install --prod{wanted} {frozen}{scripts}{engines}{registry}"
-    if not _is_new_yarn(packages):
+        return f"{tool} install --prod{production_value} {frozen}{scripts}{engines}{registry}"
+    if not _is_yarn_berry(packages):
         frozen = " --frozen-lockfile" if packages.lock else ""
-        return f"{tool} install --production{wanted} --non-interactive{frozen} --ignore-engines{registry}"
+        return f"{tool} install --production{production_value} --non-interactive{frozen} --ignore-engines{registry}"
     # Plug'n'Play would need a cache that is not in the image.
     frozen = "--immutable" if packages.lock else "--no-immutable"
     return f"rm -f .pnp.cjs .pnp.js .pnp.loader.mjs && {tool} install {frozen}"
 
 
-def _tool(packages: Packages, mirror: str) -> str:
-    """Return how the project's package manager is called."""
+def _tool_command(packages: Packages, mirror: str) -> str:
+    """Return the command that runs the project's package manager."""
     if packages.tool == "npm":
         return "npm"
     # Runs in the parent folder, because npm refuses to run where devEngines names another tool.
     registry = f" --registry={mirror}" if mirror else ""
     tool = f"npm exec --prefix=.. --yes{registry} --package"
-    if not _is_new_yarn(packages):
+    if not _is_yarn_berry(packages):
         return f"{tool}={packages.tool}@{packages.version} -- {packages.tool}"
     # Not every patch version of Yarn is published.
     version = re.sub(r"^(\d+\.\d+\.\d+)", r"~\1", packages.version)
@@ -301,24 +332,26 @@ def _tool(packages: Packages, mirror: str) -> str:
     return f'env YARN_NODE_LINKER=node-modules{server} {tool}="@yarnpkg/cli-dist@{version}" -- yarn'
 
 
-def _is_new_yarn(packages: Packages) -> bool:
-    """Return whether the tool is Yarn 2 or newer, which is another program than Yarn 1."""
+def _is_yarn_berry(packages: Packages) -> bool:
+    """Return whether the tool is Yarn 2 or newer, which is a different program from Yarn 1."""
     return packages.tool == "yarn" and not packages.version.startswith("1")
 
 
-def _unprepared(packages: Packages, install: str) -> list[str]:
+def _install_without_prepare(packages: Packages, install: str) -> list[str]:
     """Return an installation that does not run the project's own `prepare`."""
     if not packages.unprepared:
         return [install]
     return ["COPY manifests/unprepared ./\n", install, "COPY manifests/own ./\n"]
 
 
-def _prepare(packages: Packages) -> str:
+def _prepare_step(packages: Packages) -> str:
     """Return the step that runs `prepare`. It may fail without devDependencies, and is undone then."""
     folders = [PurePosixPath(packages.place, path).parent for path in packages.unprepared]
     if not folders:
         return ""
     force = "" if packages.tool == "npm" else " --force"
     scripts = " && ".join(f'(cd "code/{folder}" && npm run{force} prepare)' for folder in folders)
-    back = "rm -rf code && mv before code && echo The prepare script failed: the function is built without it"
-    return f"RUN cp -Rl code before && ({{ {scripts}; }} || ({back})) && rm -rf before\n"
+    revert = (
+        "rm -rf code && mv before code && echo The prepare script failed: the function is built without it"
+    )
+    return f"RUN cp -Rl code before && ({{ {scripts}; }} || ({revert})) && rm -rf before\n"

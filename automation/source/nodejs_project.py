@@ -1,8 +1,8 @@
-"""What a JavaScript project's files say: its packages, its build script, whether Node.js can run it. Pure.
+"""Reads a JavaScript project: its packages, its build script, and whether Node.js can run it.
 
-The tools read their own files. Here the files are read only to find the tool that wrote the lock, with its
-version, and to decide whether the installation can be a layer of its own: only if it depends on manifests
-alone.
+Package managers read their own files. This module reads them only to find the tool and version that wrote the
+lock file, and to decide whether the installation can be a separate layer. It can if it depends only on
+manifests. Pure.
 """
 
 import json
@@ -15,17 +15,17 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from automation.source import language_versions
-from automation.source.code import Code, held
+from automation.source.code import Code, in_memory
 from automation.source.handler_files import (
+    DEFAULT_HANDLER,
     SCRIPTS,
     TYPESCRIPT,
-    USUAL,
     InvalidManifest,
     defines,
-    json_of,
-    main,
-    package_of,
-    script,
+    package_main,
+    read_json,
+    read_package_json,
+    resolve_script,
 )
 
 LOCKS: Final = {
@@ -36,27 +36,31 @@ LOCKS: Final = {
     "bun.lock": "bun",
     "bun.lockb": "bun",
 }
-_PNPM_OF_LOCK: Final = {"5": "7", "6": "8"}
-_YARN_OF_LOCK: Final = {"4": "2", "5": "~3.1", "6": "3", "8": "~4.12", "9": "~4.14"}
+_PNPM_BY_LOCK_VERSION: Final = {"5": "7", "6": "8"}
+_YARN_BY_LOCK_VERSION: Final = {"4": "2", "5": "~3.1", "6": "3", "8": "~4.12", "9": "~4.14"}
 """Versions of Yarn by lock format; another version would have to rewrite the lock, which is not allowed.
 Formats that are not listed are read by the newest version."""
 
-GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies", "devDependencies")
-_SCRIPTS: Final = frozenset(("preinstall", "install", "postinstall"))
-_FOR_DEVELOPERS: Final = frozenset(("prepublish", "preprepare", "prepare", "postprepare"))
-_WIDER: Final = frozenset(("workspaces", "overrides", "patchedDependencies", "packageExtensions"))
+DEPENDENCY_GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies", "devDependencies")
+_INSTALL_SCRIPTS: Final = frozenset(("preinstall", "install", "postinstall"))
+_PREPARE_SCRIPTS: Final = frozenset(("prepublish", "preprepare", "prepare", "postprepare"))
+_FILE_REFERENCE_KEYS: Final = frozenset(
+    ("workspaces", "overrides", "patchedDependencies", "packageExtensions")
+)
 """Keys of package.json that may point to files of the folder."""
-_WIDER_OF_OTHERS: Final = frozenset(("resolutions", "pnpm"))
-_FILES_OF_OTHERS: Final = (".yarn/", ".yarnrc", ".pnp", "pnpm-workspace.")
+_YARN_PNPM_FILE_REFERENCE_KEYS: Final = frozenset(("resolutions", "pnpm"))
+_YARN_PNPM_FILES: Final = (".yarn/", ".yarnrc", ".pnp", "pnpm-workspace.")
 """Files that Yarn and pnpm read and npm ignores."""
 
-_PUBLISHED: Final = re.compile(r"(?:npm:@?[^:@]+@)?(?!\.)[\w^~<>=|*.+ -]*(?<!\.tgz)(?<!\.tar)(?<!\.tar\.gz)")
+_REGISTRY_SPEC: Final = re.compile(
+    r"(?:npm:@?[^:@]+@)?(?!\.)[\w^~<>=|*.+ -]*(?<!\.tgz)(?<!\.tar)(?<!\.tar\.gz)"
+)
 """A version, a range or a tag of a package in a registry."""
 _GIT: Final = re.compile(
     r"git[+:@].*|(?:github|gitlab|bitbucket|gist):.*|ssh:.*|https?:[^#]*\.git(?:#.*)?"
     r"|https?://(?:github\.com|gitlab\.com|bitbucket\.org)/[^/]+/[^/#]+(?:#.*)?|[\w-][\w.-]*/[\w.-]+(?:#.*)?"
 )
-_ARCHIVED: Final = re.compile(
+_HOSTED_GIT_SPEC: Final = re.compile(
     r"(?:(?:github|gitlab|bitbucket):|[\w-][\w.-]*/|.*[/@](?:github\.com|gitlab\.com|bitbucket\.org)[/:]).*"
 )
 """Commits on these hosts are downloaded as archives, without git."""
@@ -91,13 +95,13 @@ class Packages:
     allow_scripts: bool = True
     """Whether all install scripts run: the project has no rule of its own for them."""
     strict: bool = False
-    """Whether the tool is to refuse packages that are not for its version of Node.js."""
+    """Whether the tool is configured to reject packages that do not support its Node.js version."""
     foreign: tuple[str, ...] = ()
     """Folders of installed packages that came with the project, from another machine."""
     folders: tuple[str, ...] = ()
     """All folders that packages are installed in."""
     development: bool = False
-    """Whether developers' packages are installed, too."""
+    """Whether development dependencies are installed too."""
     unprepared: Mapping[str, bytes] = field(default_factory=dict)
     """Manifests that have a `prepare` script, without that script, by path."""
     place: str = ""
@@ -105,37 +109,37 @@ class Packages:
     member: str = ""
     """The project's folder in a workspace, whose other members may need packages that it does not."""
     linked: Mapping[str, str] = field(default_factory=dict)
-    """Other packages there, which it may link to, by folder, each with its lock for npm."""
+    """Other packages in the monorepo that it may link to, by folder, with their npm lock files."""
 
 
-def read(code: Mapping[str, bytes], *, git: bool, development: bool = False) -> Packages | None:
-    """Return how to install the packages in package.json; None without any. Raises InvalidManifest.
+def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = False) -> Packages | None:
+    """Return how to install the packages in package.json, or None. Raises InvalidManifest.
 
-    `git` says whether the build's image has git, `development` whether developers' packages are needed.
+    `git` says whether the build image has git. `development` includes development dependencies.
     """
-    refuse_secrets(code)
+    reject_plaintext_secrets(code)
     locks = [name for name in LOCKS if name in code]
     if "package.json" not in code:
         if locks:
             raise InvalidManifest(f"found {locks[0]} without a package.json; add package.json")
         return None
     package = _manifest(code, "package.json")
-    members = list(_members(code, package))
+    members = list(_workspace_manifests(code, package))
     scripts = package.get("scripts") or {}
-    needed = GROUPS if development else GROUPS[:3]
-    wanted = {name: str(spec) for group in needed for name, spec in (package.get(group) or {}).items()}
-    if not wanted and not members and not scripts.keys() & (_SCRIPTS | _FOR_DEVELOPERS):
+    groups = DEPENDENCY_GROUPS if development else DEPENDENCY_GROUPS[:3]
+    specs = {name: str(spec) for group in groups for name, spec in (package.get(group) or {}).items()}
+    if not specs and not members and not scripts.keys() & (_INSTALL_SCRIPTS | _PREPARE_SCRIPTS):
         return None
-    tool, version, lock = _tool(code, package, locks)
+    tool, version, lock = _detect_tool(code, package, locks)
     if not git:
-        beside = {} if lock else package.get("devDependencies") or {}
-        _refuse_git({**beside, **wanted}, locked=bool(lock))
+        dev_specs = {} if lock else package.get("devDependencies") or {}
+        _reject_git_dependencies({**dev_specs, **specs}, locked=bool(lock))
     locked = _text(code, lock) if lock else ""
-    whole = (
+    needs_all_files = (
         bool(members)
-        or _reads_more(code, package)
-        or (tool != "npm" and _others_read_more(code, package))
-        or any(mark in locked for mark in ("hasInstallScript", "requiresBuild: true"))
+        or _reads_other_files(code, package)
+        or (tool != "npm" and _yarn_or_pnpm_reads_other_files(code, package))
+        or any(marker in locked for marker in ("hasInstallScript", "requiresBuild: true"))
     )
     manifests = ["package.json", *(name for name in locks if LOCKS[name] == tool), ".npmrc"]
     if tool == "yarn":
@@ -145,7 +149,7 @@ def read(code: Mapping[str, bytes], *, git: bool, development: bool = False) -> 
         tool=tool,
         version=version,
         lock=lock,
-        manifests=() if whole else tuple(name for name in manifests if name in code),
+        manifests=() if needs_all_files else tuple(name for name in manifests if name in code),
         maybe_scripts='"packages"' not in locked,
         allow_scripts=not re.search(
             r"allow-?scripts|BuiltDependencies|allowBuilds",
@@ -153,24 +157,30 @@ def read(code: Mapping[str, bytes], *, git: bool, development: bool = False) -> 
             re.IGNORECASE,
         ),
         strict="engine-strict" in _text(code, ".npmrc"),
-        foreign=tuple(sorted(each for each in folders if any(path.startswith(f"{each}/") for path in code))),
+        foreign=tuple(
+            sorted(folder for folder in folders if any(path.startswith(f"{folder}/") for path in code))
+        ),
         folders=tuple(sorted(folders)),
         development=development,
-        unprepared=dict(_unprepared(code, [*members, "package.json"])),
+        unprepared=dict(_manifests_without_prepare(code, [*members, "package.json"])),
     )
 
 
 def _manifest(code: Mapping[str, bytes], path: str) -> dict[str, Any]:
-    package = json_of(code, path)
-    objects = [package.get(key) or {} for key in (*GROUPS, "scripts")] if isinstance(package, dict) else [0]
-    if not all(isinstance(each, dict) for each in objects):
+    package = read_json(code, path)
+    objects = (
+        [package.get(key) or {} for key in (*DEPENDENCY_GROUPS, "scripts")]
+        if isinstance(package, dict)
+        else [0]
+    )
+    if not all(isinstance(section, dict) for section in objects):
         raise InvalidManifest(
             f"{path} is not a valid npm manifest: the file and its dependency sections must be objects"
         )
     return dict(package)
 
 
-def _members(code: Mapping[str, bytes], package: Mapping[str, Any]) -> Iterator[str]:
+def _workspace_manifests(code: Mapping[str, bytes], package: Mapping[str, Any]) -> Iterator[str]:
     """Return all package.json files below the top folder if the project has workspaces."""
     if package.get("workspaces") or "pnpm-workspace.yaml" in code:
         for path in sorted(code):
@@ -178,89 +188,91 @@ def _members(code: Mapping[str, bytes], package: Mapping[str, Any]) -> Iterator[
                 yield path
 
 
-def _tool(code: Mapping[str, bytes], package: Mapping[str, Any], locks: list[str]) -> tuple[str, str, str]:
+def _detect_tool(
+    code: Mapping[str, bytes], package: Mapping[str, Any], locks: list[str]
+) -> tuple[str, str, str]:
     """Return the tool that the project is installed with, its version, and its lock."""
-    named, _, version = str(package.get("packageManager") or "").partition("@")
+    name_of_tool, _, version = str(package.get("packageManager") or "").partition("@")
     tools = list(dict.fromkeys(LOCKS[name] for name in locks))
-    if len(tools) > 1 and named not in tools:
+    if len(tools) > 1 and name_of_tool not in tools:
         raise InvalidManifest(
             f"{' and '.join(locks)} belong to different package managers and may pin different versions; "
             "keep only one, or set packageManager in package.json"
         )
-    if tools and named not in tools:
-        named, version = tools[0], ""
-    elif not named:
-        named = _hinted(code, package)
-    lock = next((name for name in locks if LOCKS[name] == named), "")
-    if named not in {"npm", "yarn", "pnpm"}:
+    if tools and name_of_tool not in tools:
+        name_of_tool, version = tools[0], ""
+    elif not name_of_tool:
+        name_of_tool = _guess_tool(code, package)
+    lock = next((name for name in locks if LOCKS[name] == name_of_tool), "")
+    if name_of_tool not in {"npm", "yarn", "pnpm"}:
         raise InvalidManifest(
-            f"{lock or 'package.json'} requires {named}, which builds do not support; run `npm install` "
+            f"{lock or 'package.json'} requires {name_of_tool}, which builds do not support; run `npm install` "
             "and upload package-lock.json instead"
         )
     exact = re.match(r"\d+\.\d+\.\d+[\w.-]*", version)
-    return named, exact[0] if exact else _version_of(named, _text(code, lock), code), lock
+    return name_of_tool, exact[0] if exact else _tool_version(name_of_tool, _text(code, lock), code), lock
 
 
-def _hinted(code: Mapping[str, bytes], package: Mapping[str, Any]) -> str:
+def _guess_tool(code: Mapping[str, bytes], package: Mapping[str, Any]) -> str:
     """Return the tool of a project without a lock: npm, unless there are settings of pnpm or Yarn."""
     if "pnpm" in package or "pnpm-workspace.yaml" in code:
         return "pnpm"
     return "yarn" if "resolutions" in package or ".yarnrc.yml" in code else "npm"
 
 
-def _version_of(tool: str, lock: str, code: Mapping[str, bytes]) -> str:
+def _tool_version(tool: str, lock: str, code: Mapping[str, bytes]) -> str:
     """Return the version of a tool that reads a lock without changing it."""
     if tool == "pnpm":
-        found = re.search(r"^lockfileVersion: *'?(\d+)", lock, re.MULTILINE)
-        return _PNPM_OF_LOCK.get(found[1] if found else "", "10")
-    if found := re.search(r"^__metadata:\s+version: *(\d+)", lock, re.MULTILINE):
-        older = found[1] == "8" and re.search(r"^ +checksum: [0-9a-f]{64}", lock, re.MULTILINE)
-        return "~4.0" if older else _YARN_OF_LOCK.get(found[1], "4")
+        match = re.search(r"^lockfileVersion: *'?(\d+)", lock, re.MULTILINE)
+        return _PNPM_BY_LOCK_VERSION.get(match[1] if match else "", "10")
+    if match := re.search(r"^__metadata:\s+version: *(\d+)", lock, re.MULTILINE):
+        is_older = match[1] == "8" and re.search(r"^ +checksum: [0-9a-f]{64}", lock, re.MULTILINE)
+        return "~4.0" if is_older else _YARN_BY_LOCK_VERSION.get(match[1], "4")
     return "4" if not lock and ".yarnrc.yml" in code else "1"
 
 
-def _reads_more(code: Mapping[str, bytes], package: Mapping[str, Any]) -> bool:
-    """Return whether any tool may read other files than manifests."""
-    specs = [str(spec) for group in GROUPS for spec in (package.get(group) or {}).values()]
+def _reads_other_files(code: Mapping[str, bytes], package: Mapping[str, Any]) -> bool:
+    """Return whether any tool may read files other than manifests."""
+    specs = [str(spec) for group in DEPENDENCY_GROUPS for spec in (package.get(group) or {}).values()]
     return (
-        not all(map(_PUBLISHED.fullmatch, specs))
-        or bool(package.keys() & _WIDER)
-        or bool((package.get("scripts") or {}).keys() & _SCRIPTS)
+        not all(map(_REGISTRY_SPEC.fullmatch, specs))
+        or bool(package.keys() & _FILE_REFERENCE_KEYS)
+        or bool((package.get("scripts") or {}).keys() & _INSTALL_SCRIPTS)
         or not all(map(_PLAIN_SETTING.fullmatch, _text(code, ".npmrc").splitlines()))
         or any(path.startswith(("node_modules/", "binding.gyp", ".npm-extension")) for path in code)
     )
 
 
-def _others_read_more(code: Mapping[str, bytes], package: Mapping[str, Any]) -> bool:
+def _yarn_or_pnpm_reads_other_files(code: Mapping[str, bytes], package: Mapping[str, Any]) -> bool:
     """Return whether Yarn and pnpm may read other files where npm does not."""
     settings = _text(code, ".yarnrc.yml").splitlines()
     return (
-        bool(package.keys() & _WIDER_OF_OTHERS)
-        or any(path.startswith(_FILES_OF_OTHERS) and path != ".yarnrc.yml" for path in code)
+        bool(package.keys() & _YARN_PNPM_FILE_REFERENCE_KEYS)
+        or any(path.startswith(_YARN_PNPM_FILES) and path != ".yarnrc.yml" for path in code)
         or not all(map(_PLAIN_YARN_SETTING.fullmatch, settings))
     )
 
 
-def _unprepared(code: Mapping[str, bytes], paths: list[str]) -> Iterator[tuple[str, bytes]]:
+def _manifests_without_prepare(code: Mapping[str, bytes], paths: list[str]) -> Iterator[tuple[str, bytes]]:
     for path in paths:
         package = _manifest(code, path)
         scripts = package.get("scripts") or {}
         if "prepare" in scripts:
-            kept = {name: text for name, text in scripts.items() if name not in _FOR_DEVELOPERS}
-            yield path, json.dumps({**package, "scripts": kept}, indent=2).encode()
+            remaining = {name: text for name, text in scripts.items() if name not in _PREPARE_SCRIPTS}
+            yield path, json.dumps({**package, "scripts": remaining}, indent=2).encode()
 
 
-def _refuse_git(wanted: Mapping[str, Any], *, locked: bool) -> None:
-    for name, spec in wanted.items():
+def _reject_git_dependencies(specs: Mapping[str, Any], *, locked: bool) -> None:
+    for name, spec in specs.items():
         commit = locked or re.search(r"#[0-9a-f]{40}$", str(spec))
-        if _GIT.fullmatch(str(spec)) and not (commit and _ARCHIVED.fullmatch(str(spec))):
+        if _GIT.fullmatch(str(spec)) and not (commit and _HOSTED_GIT_SPEC.fullmatch(str(spec))):
             raise InvalidManifest(
                 f"package.json installs {name} from Git, but the build image has no git; use an archive "
                 "URL (`https://github.com/OWNER/NAME/archive/COMMIT.tar.gz`) or a published version"
             )
 
 
-def refuse_secrets(code: Mapping[str, bytes]) -> None:
+def reject_plaintext_secrets(code: Mapping[str, bytes]) -> None:
     """Raise InvalidManifest for a token in the configuration of a package manager."""
     for path in code:
         if path.rpartition("/")[2] in {".npmrc", ".yarnrc", ".yarnrc.yml"} and _SECRET.search(
@@ -279,85 +291,94 @@ def _text(code: Mapping[str, bytes], path: str) -> str:
     return data.decode(json.detect_encoding(data), "replace")
 
 
-# Finds the file with the handler that a JavaScript project's own build script is to write.
+# Finds the handler file that a JavaScript project's build script generates.
 
 _BUILD: Final = "build"
-_BUILDS: Final = re.compile(r"build|compile|transpile|bundle|tsc|dist|prepack|prepare|prepublish")
-"""Beginnings of the names that scripts have which write a project's files."""
-_COMPILES: Final = re.compile(
+_BUILD_SCRIPT_NAME: Final = re.compile(r"build|compile|transpile|bundle|tsc|dist|prepack|prepare|prepublish")
+"""Name prefixes of scripts that generate a project's files."""
+_COMPILER_COMMAND: Final = re.compile(
     r"(?:^|[&;|]|\bnpx)\s*(?:tsc|tsup|tsdown|esbuild|swc|babel|rollup|webpack|ncc|unbuild|vite build)\b"
 )
-_STAYS: Final = re.compile(r"\s(?:-w|--watch|--noEmit)\b")
-"""Options of compilers that do not end, or write nothing."""
-_RUNS: Final = re.compile(r"(?:pre|post)?(?:start|dev|serve|test|watch)")
+_NO_OUTPUT_FLAGS: Final = re.compile(r"\s(?:-w|--watch|--noEmit)\b")
+"""Compiler options that never exit or write no output."""
+_RUN_SCRIPT_NAME: Final = re.compile(r"(?:pre|post)?(?:start|dev|serve|test|watch)")
 _PLAIN_TSC: Final = re.compile(r"(?:(?:rm|rimraf)\s[^&;|]*&&\s*)?tsc\s*")
 _OUTPUT: Final = re.compile(r'"outDir"\s*:\s*"([^"]+)"')
 
 
-def written(code: Mapping[str, bytes], named: str = "") -> str:
-    """Return the file with the handler that the project's build script is to write; empty if there is none.
+def generated_entry(code: Mapping[str, bytes], handler: str = "") -> str:
+    """Return the handler file that the project's build script generates; empty if there is none.
 
-    That is `main` of package.json, or a named handler's module in a folder that is not there yet.
+    That is `main` of package.json, or a configured handler's module in a folder that does not exist yet.
     """
     if not has_build(code):
         return ""
-    module = named.rpartition(".")[0]
-    path = (module if "/" in module else module.replace(".", "/")) or main(code)
+    module = handler.rpartition(".")[0]
+    path = (module if "/" in module else module.replace(".", "/")) or package_main(code)
     top, _, inner = path.partition("/")
-    # Where the folder of a named handler is there, its name is wrong.
-    is_wrong = module and (not inner or any(each.startswith(f"{top}/") for each in code))
-    if not path or is_wrong or path.startswith("../") or script(code, path) or _goes_elsewhere(code, path):
+    # If the configured handler's folder exists, the handler name is wrong.
+    is_wrong = module and (not inner or any(file.startswith(f"{top}/") for file in code))
+    if (
+        not path
+        or is_wrong
+        or path.startswith("../")
+        or resolve_script(code, path)
+        or _tsc_writes_elsewhere(code, path)
+    ):
         return ""
     return path if path.endswith(SCRIPTS) else f"{path}.js"
 
 
 def is_library(code: Code, path: str, entry: str) -> bool:
-    """Return whether the main file that the build is to write has no handler, by its source.
+    """Return whether the generated main file has no handler, according to its source.
 
-    It has neither one of its own nor that of the entry file.
+    It neither defines one nor re-exports the entry file's.
     """
     stem = posixpath.splitext(path.partition("/")[2])[0]
-    sources = [path for each in (stem, f"src/{stem}") if stem and (path := script(code, each))]
-    passed_on = re.compile(
+    sources = [
+        path for candidate in (stem, f"src/{stem}") if stem and (path := resolve_script(code, candidate))
+    ]
+    reexport = re.compile(
         rf"""/{re.escape(posixpath.splitext(posixpath.basename(entry))[0])}(?:\.\w+)?['"]"""
     )
     return bool(sources) and not any(
-        defines(code, each, USUAL) or passed_on.search(code.text(each)) for each in sources
+        defines(code, candidate, DEFAULT_HANDLER) or reexport.search(code.text(candidate))
+        for candidate in sources
     )
 
 
-def is_used(code: Mapping[str, bytes], entry: str) -> bool:
-    """Return whether an entry file in JavaScript imports what the build script is to write.
+def imports_build_output(code: Mapping[str, bytes], entry: str) -> bool:
+    """Return whether a JavaScript entry file imports the output of the build script.
 
-    That is the project's main file, or one in a folder that is not there yet.
+    That is the project's main file, or a file in a folder that does not exist yet.
     """
     if entry.endswith(TYPESCRIPT) or not has_build(code):
         return False
     text, folder = code[entry].decode("utf-8", "replace"), posixpath.dirname(entry)
-    names = (each[3] for each in IMPORT.finditer(text) if each[3].startswith("."))
+    names = (match[3] for match in IMPORT.finditer(text) if match[3].startswith("."))
     paths = {posixpath.normpath(posixpath.join(folder, name)) for name in names}
-    there = {"..", *(path.partition("/")[0] for path in code)}
-    made = written(code)
+    top_level = {"..", *(path.partition("/")[0] for path in code)}
+    generated = generated_entry(code)
 
-    def is_made(path: str) -> bool:
+    def is_generated(path: str) -> bool:
         top, inner, _ = path.partition("/")
         if path == ".":
-            return bool(made)
-        return top not in there and bool(inner or top == made.partition("/")[0])
+            return bool(generated)
+        return top not in top_level and bool(inner or top == generated.partition("/")[0])
 
-    return any(is_made(path) for path in paths if not script(code, path))
+    return any(is_generated(path) for path in paths if not resolve_script(code, path))
 
 
-def _goes_elsewhere(code: Mapping[str, bytes], path: str) -> bool:
-    """Return whether the build is that of `tsc` alone, which writes into another folder.
+def _tsc_writes_elsewhere(code: Mapping[str, bytes], path: str) -> bool:
+    """Return whether the build is plain `tsc`, and it writes to another folder.
 
-    That is `outDir` of tsconfig.json, or else each source's own.
+    That folder is `outDir` of tsconfig.json, or else the folder of each source.
     """
     settings = code.get("tsconfig.json", b"").decode("utf-8", "replace")
-    if not _PLAIN_TSC.fullmatch(_script(code)) or '"extends"' in settings:
+    if not _PLAIN_TSC.fullmatch(_build_script(code)) or '"extends"' in settings:
         return False
-    said = _OUTPUT.search(settings)
-    folder = posixpath.normpath(said[1]) if said else "."
+    out_dir = _OUTPUT.search(settings)
+    folder = posixpath.normpath(out_dir[1]) if out_dir else "."
     if folder == ".":
         return "/" not in path and not any(
             f"{posixpath.splitext(path)[0]}{end}" in code for end in TYPESCRIPT
@@ -367,63 +388,73 @@ def _goes_elsewhere(code: Mapping[str, bytes], path: str) -> bool:
 
 def has_build(code: Mapping[str, bytes]) -> bool:
     """Return whether the project has a build script."""
-    return bool(_script(code))
+    return bool(_build_script(code))
 
 
 def lacks_compiler(code: Mapping[str, bytes], *, locked: bool) -> bool:
-    """Return whether the build script runs TypeScript's compiler, and certainly no package brings it."""
-    package = package_of(code)
-    if not re.search(r"(?:^|[&;|])\s*tsc\b", _script(code)) or not (
-        locked or not any(map(package.get, GROUPS))
+    """Return whether the build script runs tsc and certainly no package provides it."""
+    package = read_package_json(code)
+    if not re.search(r"(?:^|[&;|])\s*tsc\b", _build_script(code)) or not (
+        locked or not any(map(package.get, DEPENDENCY_GROUPS))
     ):
         return False
     names = ("package.json", *LOCKS)
-    lists = [path for path in code if path.endswith(names) and "node_modules/" not in path]
-    return not any(b"typescript" in code[path] for path in lists)
+    manifests = [path for path in code if path.endswith(names) and "node_modules/" not in path]
+    return not any(b"typescript" in code[path] for path in manifests)
 
 
-def is_tool(code: Mapping[str, bytes], path: str) -> bool:
+def is_build_tool(code: Mapping[str, bytes], path: str) -> bool:
     """Return whether the build script runs this file, as in `node build.js`."""
-    return re.search(rf"\bnode\b[^&|;]*[ /]{re.escape(path)}(?![\w.])", _script(code)) is not None
+    return re.search(rf"\bnode\b[^&|;]*[ /]{re.escape(path)}(?![\w.])", _build_script(code)) is not None
 
 
-def name_of(code: Mapping[str, bytes]) -> str:
-    """Return the name of the script that writes the project's main file; empty if it has none.
+def build_script_name(code: Mapping[str, bytes]) -> str:
+    """Return the name of the script that generates the project's main file, or "".
 
-    That is `build`, else one that names the file as its output, or runs a compiler and is called so.
+    That is `build`, or else a script that names the file as its output, or one with a build-like name that
+    runs a compiler.
     """
-    scripts = package_of(code).get("scripts")
+    scripts = read_package_json(code).get("scripts")
     if not isinstance(scripts, dict):
         return ""
     if scripts.get(_BUILD):
         return _BUILD
     texts = {name: str(text or "") for name, text in scripts.items()}
-    ends = {name: text for name, text in texts.items() if not _RUNS.match(name) and not _STAYS.search(text)}
-    output = re.compile(rf"(?:>|\s-o|\s--out[\w-]*)[ =]*(?:\./)?{re.escape(main(code) or '/')}(?![\w./-])")
-    named = (name for name, text in ends.items() if output.search(text))
-    called = (name for name, text in ends.items() if _BUILDS.match(name) and _COMPILES.search(text))
-    return next(named, "") or next(called, "")
+    terminating = {
+        name: text
+        for name, text in texts.items()
+        if not _RUN_SCRIPT_NAME.match(name) and not _NO_OUTPUT_FLAGS.search(text)
+    }
+    output = re.compile(
+        rf"(?:>|\s-o|\s--out[\w-]*)[ =]*(?:\./)?{re.escape(package_main(code) or '/')}(?![\w./-])"
+    )
+    by_output = (name for name, text in terminating.items() if output.search(text))
+    by_name = (
+        name
+        for name, text in terminating.items()
+        if _BUILD_SCRIPT_NAME.match(name) and _COMPILER_COMMAND.search(text)
+    )
+    return next(by_output, "") or next(by_name, "")
 
 
-def _script(code: Mapping[str, bytes]) -> str:
+def _build_script(code: Mapping[str, bytes]) -> str:
     """Return the project's build script; empty if it has none."""
-    name = name_of(code)
-    return str(package_of(code)["scripts"][name]) if name else ""
+    name = build_script_name(code)
+    return str(read_package_json(code)["scripts"][name]) if name else ""
 
 
-# Says whether Node.js can run TypeScript as it is, or it has to be compiled.
+# Determines whether Node.js can run TypeScript directly or it must be compiled.
 #
-# Node.js only removes types, and imports files by their exact paths. What it can run is left to it, since
-# that needs no compiler. Sources are searched by patterns, so a comment may have a file compiled that would
-# run without.
+# Node.js only strips types, and imports files by their exact paths. Code that it can run is not compiled.
+# Sources are searched with patterns, so a comment can cause an unnecessary compilation.
 
 COMPILER: Final = "esbuild@0.28.2"
 TYPESCRIPT_COMPILER: Final = "typescript@5.9.3"
-_SINCE: Final = (22, 18)
-"""Version of Node.js that runs TypeScript."""
-_READ_BYTES: Final = 4 * 1024 * 1024
+_MIN_TYPESCRIPT_NODE_VERSION: Final = (22, 18)
+"""The first Node.js version that runs TypeScript."""
+_MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
 
-_SYNTAX: Final = re.compile(
+_NON_ERASABLE_SYNTAX: Final = re.compile(
     r"""^[ \t]*(?:export[ \t]+)?(?:(?:const[ \t]+)?enum[ \t]+\w | (?:namespace|module)[ \t]+[\w.]+\s*\{
         | import[ \t]+\w+[ \t]*=)
     | ^[ \t]*export[ \t]*=
@@ -431,14 +462,16 @@ _SYNTAX: Final = re.compile(
     | \bconstructor[ \t]*\([^{]{0,2000}?\b(?:private|public|protected|readonly)\s""",
     re.VERBOSE | re.MULTILINE,
 )
-"""Enumerations, namespaces, assigned imports and exports, decorators, and properties among arguments."""
+"""Enums, namespaces, import and export assignments, decorators, and parameter properties."""
 
-TYPES: Final = re.compile(
+TYPE_IMPORT: Final = re.compile(
     r"\b(?:im|ex)port\s++type\s++(?:\w++\s*+,?\s*+)?(?:\{[^{}]*+\}|\*(?:\s*+as\s++\w++)?)?"
     r"""\s*+from\s*+(['"])[^'"\n]*+\1"""
 )
-"""Imports of TypeScript that are gone when the code runs."""
-_NAMES: Final = re.compile(r"""\b(?:im|ex)port\s*(?:\w+\s*,\s*)?\{([^{}]*+)\}\s*from\s*['"]\.""")
+"""Type-only imports, which are erased at run time."""
+_RELATIVE_NAMED_IMPORT: Final = re.compile(
+    r"""\b(?:im|ex)port\s*(?:\w+\s*,\s*)?\{([^{}]*+)\}\s*from\s*['"]\."""
+)
 _TYPE_NAMES: Final = re.compile(r"^[ \t]*export[ \t]+(?:interface|type)[ \t]+(\w+)", re.MULTILINE)
 _VALUE_NAMES: Final = re.compile(
     r"^[ \t]*export[ \t]+(?:const|let|var|class|function)[ \t]+(\w+)", re.MULTILINE
@@ -449,105 +482,110 @@ IMPORT: Final = re.compile(
 )
 _MODULE: Final = re.compile(r"^[ \t]*(?:import|export)\b", re.MULTILINE)
 _COMMONJS: Final = re.compile(r"(?<![\w.$])(?:__dirname|__filename|require[ \t]*\()")
-_KINDS: Final = {".mts": "module", ".cts": "commonjs"}
+_MODULE_TYPES: Final = {".mts": "module", ".cts": "commonjs"}
 """Types of modules that a file's name decides on."""
-_EITHER: Final = re.compile(r"\bcreateRequire\b|\bimport\.meta\b|\btypeof[ \t]+(?:__|require)")
-_SETTINGS: Final = re.compile(r"(?:.*/)?tsconfig(?:\.[^/]*)?\.json")
+_ESM_INTEROP: Final = re.compile(r"\bcreateRequire\b|\bimport\.meta\b|\btypeof[ \t]+(?:__|require)")
+_TSCONFIG: Final = re.compile(r"(?:.*/)?tsconfig(?:\.[^/]*)?\.json")
 _METADATA: Final = re.compile(rb'"emitDecoratorMetadata"\s*:\s*true')
 _BASE: Final = re.compile(r'"baseUrl"\s*:\s*"([^"]+)"')
 _PATHS: Final = re.compile(r'"([^"]+)"\s*:\s*\[\s*"')
 """Keys of `paths` in tsconfig.json; other lists have names that no import has."""
 
 
-def is_plain(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
-    """Return whether Node.js can run an entry file as it is, by the version in the tag of its image."""
+def runs_without_compiling(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
+    """Return whether the Node.js version in the image's tag can run an entry file directly."""
     if not entry.endswith(TYPESCRIPT):
         return True
-    version = language_versions.order(language_versions.tag_version(image) or "24")
-    if version < _SINCE[: len(version)]:
+    version = language_versions.version_key(language_versions.tag_version(image) or "24")
+    if version < _MIN_TYPESCRIPT_NODE_VERSION[: len(version)]:
         return False
-    source = code if isinstance(code, Code) else held(code)
-    project, seen, new, left = _Project(source), {entry}, {entry}, _READ_BYTES
-    while new:
-        left -= sum(source.members[path].size for path in new)
-        if left < 0:
+    source = code if isinstance(code, Code) else in_memory(code)
+    project, seen, pending, remaining_bytes = _ImportResolver(source), {entry}, {entry}, _MAX_SEARCH_BYTES
+    while pending:
+        remaining_bytes -= sum(source.members[path].size for path in pending)
+        if remaining_bytes < 0:
             break
-        texts, new = source.chosen({path: path for path in new}), set()
-        for path, pieces in zip(sorted(texts), texts.stream(), strict=True):
-            imported = project.imported(path, b"".join(pieces).decode("utf-8", "replace"))
+        texts, pending = source.subset({path: path for path in pending}), set()
+        for path, chunks in zip(sorted(texts), texts.stream(), strict=True):
+            imported = project.typescript_imports(path, b"".join(chunks).decode("utf-8", "replace"))
             if imported is None:
                 return False
-            new |= imported - seen
-        seen |= new
+            pending |= imported - seen
+        seen |= pending
     return not project.types & project.names
 
 
-def has_metadata(code: Mapping[str, bytes]) -> bool:
+def needs_decorator_metadata(code: Mapping[str, bytes]) -> bool:
     """Return whether decorators need the types that only TypeScript's own compiler writes."""
-    return any(_METADATA.search(code[path]) for path in _settings(code))
+    return any(_METADATA.search(code[path]) for path in _tsconfig_files(code))
 
 
-class _Project:
-    """What decides how the imports of a project's files are read."""
+class _ImportResolver:
+    """Resolves the imports of a project's files."""
 
     def __init__(self, code: Mapping[str, bytes]) -> None:
         self.types: set[str] = set()
         """Names of types that files export."""
         self.names: set[str] = set()
-        """Names that are imported from files as if they were there when the code runs."""
+        """Names that are imported from files as runtime values."""
         self._code = code
         self._types: dict[str, str] = {}
-        package = package_of(code)
+        package = read_package_json(code)
         groups = (package.get(f"{kind}ependencies") or {} for kind in ("d", "devD", "optionalD", "peerD"))
         self._packages = {name for group in groups if isinstance(group, dict) for name in group}
         self._bases, self._aliases = [], []
-        for path in _settings(code):
+        for path in _tsconfig_files(code):
             text, folder = code[path].decode("utf-8", "replace"), posixpath.dirname(path)
             self._aliases += [key for key in _PATHS.findall(text) if key != "*"]
-            self._bases += [posixpath.normpath(posixpath.join(folder, each)) for each in _BASE.findall(text)]
+            self._bases += [
+                posixpath.normpath(posixpath.join(folder, base_url)) for base_url in _BASE.findall(text)
+            ]
 
-    def imported(self, path: str, text: str) -> set[str] | None:
+    def typescript_imports(self, path: str, text: str) -> set[str] | None:
         """Return the TypeScript that a file imports; None if Node.js cannot run the file as it is."""
-        text = TYPES.sub("", text)
-        if _SYNTAX.search(text) or self._is_misread(path, text):
+        text = TYPE_IMPORT.sub("", text)
+        if _NON_ERASABLE_SYNTAX.search(text) or self._has_module_type_conflict(path, text):
             return None
         # A type may have the name of a value, such as that of its schema.
         self.types.update({*_TYPE_NAMES.findall(text)} - {*_VALUE_NAMES.findall(text)})
         self.names.update(
-            each.split()[0] for names in _NAMES.findall(text) for each in names.split(",") if each.strip()
+            item.split()[0]
+            for names in _RELATIVE_NAMED_IMPORT.findall(text)
+            for item in names.split(",")
+            if item.strip()
         )
         imports = IMPORT.finditer(text)
-        targets = [self._file_of(path, each[1], each[3], typed=bool(each[4])) for each in imports]
-        return None if None in targets else {each for each in targets if each and each.endswith(TYPESCRIPT)}
+        targets = [self._resolve(path, item[1], item[3], typed=bool(item[4])) for item in imports]
+        return None if None in targets else {item for item in targets if item and item.endswith(TYPESCRIPT)}
 
-    def _is_misread(self, path: str, text: str) -> bool:
-        """Return whether a file has `import` or `export` where Node.js knows only `require`, or both.
+    def _has_module_type_conflict(self, path: str, text: str) -> bool:
+        """Return whether a file uses `import` or `export` in a CommonJS context, or mixes both.
 
-        TypeScript makes CommonJS of them.
+        TypeScript compiles them to CommonJS.
         """
-        kind = _KINDS.get(posixpath.splitext(path)[1]) or self._type_of(posixpath.dirname(path))
+        kind = _MODULE_TYPES.get(posixpath.splitext(path)[1]) or self._package_type(posixpath.dirname(path))
         if kind == "module" or not _MODULE.search(text):
             return False
-        return kind == "commonjs" or bool(_COMMONJS.search(text) and not _EITHER.search(text))
+        return kind == "commonjs" or bool(_COMMONJS.search(text) and not _ESM_INTEROP.search(text))
 
-    def _type_of(self, folder: str) -> str:
+    def _package_type(self, folder: str) -> str:
         """Return `type` of the nearest package.json; empty if it has none."""
         if folder not in self._types:
             path = posixpath.join(folder, "package.json")
-            own = path in self._code or not folder
+            has_manifest = path in self._code or not folder
             self._types[folder] = (
-                str(package_of(self._code, path).get("type") or "")
-                if own
-                else self._type_of(posixpath.dirname(folder))
+                str(read_package_json(self._code, path).get("type") or "")
+                if has_manifest
+                else self._package_type(posixpath.dirname(folder))
             )
         return self._types[folder]
 
-    def _file_of(self, importer: str, how: str, name: str, *, typed: bool) -> str | None:
+    def _resolve(self, importer: str, keyword: str, name: str, *, typed: bool) -> str | None:
         """Return the file that an import loads; empty for a package, None if only TypeScript finds it."""
         if not name.startswith("."):
             return None if self._is_alias(name) else ""
         path = posixpath.normpath(posixpath.join(posixpath.dirname(importer), name))
-        if how.startswith("require"):
+        if keyword.startswith("require"):
             ends = ("", ".js", ".json", ".node", "/index.js")
             return next((f"{path}{end}" for end in ends if f"{path}{end}" in self._code), None)
         return path if path in self._code and (typed or not path.endswith((".json", ".tsx"))) else None
@@ -557,10 +595,10 @@ class _Project:
         if package in self._packages or name.startswith(("node:", "#")):
             return False
         return any(fnmatchcase(name, alias) for alias in self._aliases) or any(
-            script(self._code, posixpath.normpath(f"{base}/{name}")) for base in self._bases
+            resolve_script(self._code, posixpath.normpath(f"{base}/{name}")) for base in self._bases
         )
 
 
-def _settings(code: Mapping[str, bytes]) -> list[str]:
+def _tsconfig_files(code: Mapping[str, bytes]) -> list[str]:
     """Return the TypeScript compiler's settings files."""
-    return [path for path in code if _SETTINGS.fullmatch(path) and "node_modules/" not in path]
+    return [path for path in code if _TSCONFIG.fullmatch(path) and "node_modules/" not in path]

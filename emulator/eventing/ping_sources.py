@@ -87,7 +87,7 @@ class Schedules:
         await self._tasks.stop()
 
     def _plan(self, at: Key, after: datetime.datetime) -> None:
-        moment = self._pings[at].cron.after(after)
+        moment = self._pings[at].cron.next_after(after)
         if moment is None:
             self._next.pop(at, None)
         else:

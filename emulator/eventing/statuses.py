@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urljoin, urlsplit
 
 from automation.events.cron import parse
-from automation.events.filters import Filter, InvalidFilter, all_of, dialect
+from automation.events.filters import Filter, InvalidFilter, all_of, parse_filter
 from emulator.apiserver.errors import not_found
 from emulator.apiserver.kinds import BROKER, KSERVICE, SERVICE, Kind, kind_of
 from emulator.eventing.broker import DEFAULT_PARALLELISM, parallelism_of
@@ -76,7 +76,7 @@ def compile_filter(spec: Json) -> Filter:
     As in Knative, `spec.filters` replaces `spec.filter`, in whose attributes an empty value means any value.
     """
     if spec.get("filters"):
-        return all_of([dialect(each) for each in spec["filters"]])
+        return all_of([parse_filter(each) for each in spec["filters"]])
     wanted = ((spec.get("filter") or {}).get("attributes") or {}).items()
     return lambda event: all(event.get(name) and value in ("", event[name]) for name, value in wanted)
 

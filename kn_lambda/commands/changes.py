@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any, Final
 
-from automation.functions.texts import next_share
+from automation.functions.texts import next_traffic_percent
 from kn_lambda import conditions, dry_runs, rollout
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
@@ -98,7 +98,7 @@ def promote(given: Namespace, output: Output) -> int:
         found = service.get(function_path(name))
         percent = 100 if given.all else given.percent
         if percent is None:
-            percent = next_share(found["rollout"])
+            percent = next_traffic_percent(found["rollout"])
         answer = change(service, "function.promote", {"percent": percent}, given, name)
         status = told(answer, output, [name], service)
         if percent < 100:

@@ -99,10 +99,10 @@ def _versions(service: Service, name: str) -> Iterator[dict[str, Any]]:
 
 
 def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
-    from automation.events.configuration import kind_of, settings_of, taken
+    from automation.events.configuration import describe_handler, describe_settings, describe_subscription
 
     newest, ended = next(iter(found["revisions"]), None), found.get("ended")
-    author, action = texts.deed(found["revisions"], 0) if newest else ("", "")
+    author, action = texts.describe_revision_change(found["revisions"], 0) if newest else ("", "")
     made = f"user {author} {action}" if author else action
     return pairs(
         {
@@ -110,14 +110,18 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
             "phase": found["phase"] + (", but failing" if status["state"] != found["phase"] else ""),
             "conditions": "\n".join(_told(one, output) for one in status["conditions"]),
             "ended": ended and f"{output.when(ended['at'])}: {ended['why']}",
-            "kind": newest and kind_of(newest),
+            "kind": newest and describe_handler(newest),
             "url": found.get("url"),
             "public url": found.get("public_url"),
-            "revision": newest and f"{found['revision']}, which {texts.share(found['rollout'])}",
+            "revision": newest
+            and f"{found['revision']}, which {texts.describe_rollout_traffic(found['rollout'])}",
             "deployed": newest and f"{output.when(newest['deployed_at'])} ({made})",
-            "change": newest and ", ".join(filter(None, [texts.change(newest), texts.commit(newest)])),
-            "events": "; ".join(map(taken, found["configuration"].get("on", ()))),
-            "settings": "\n".join(f"{label}: {text}" for label, text in settings_of(found["configuration"])),
+            "change": newest
+            and ", ".join(filter(None, [texts.change_reason(newest), texts.format_commit(newest)])),
+            "events": "; ".join(map(describe_subscription, found["configuration"].get("on", ()))),
+            "settings": "\n".join(
+                f"{label}: {text}" for label, text in describe_settings(found["configuration"])
+            ),
             "build": _build(found),
             "changed": output.when(found["desired_at"]),
         }
@@ -151,8 +155,8 @@ def history(given: Namespace, output: Output) -> None:
             output.age(one["deployed_at"]),
             one.get("by"),
             f"same as {one['restored']}" if one["restored"] else one["build_id"],
-            ", ".join(filter(None, [texts.change(one), texts.commit(one)])),
-            texts.standing(found, one) + (f": {one['failure']}" if one["failure"] else ""),
+            ", ".join(filter(None, [texts.change_reason(one), texts.format_commit(one)])),
+            texts.describe_revision_traffic(found, one) + (f": {one['failure']}" if one["failure"] else ""),
         )
         for one in found["revisions"]
     ]
@@ -173,7 +177,7 @@ def events(given: Namespace, output: Output) -> None:
                 if (one["source"], one["id"]) not in seen:
                     seen.add((one["source"], one["id"]))
                     why = f"  ({shown(one['reason'])})" if one["reason"] else ""
-                    what = f"{texts.kind(one['type'])}  {shown(one['id'])}"
+                    what = f"{texts.short_event_type(one['type'])}  {shown(one['id'])}"
                     text = f"{output.when(one['handled_at']):<20}  {one['status']:<16}{what}{why}"
                     output.line(one, text)
             if not given.follow:

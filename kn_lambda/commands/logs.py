@@ -5,7 +5,7 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any
 
-from automation.logs.lines import read
+from automation.logs.lines import parse_message
 from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import seconds
@@ -66,7 +66,7 @@ def _print_way(service: Service, given: Namespace, since: int | None, output: Ou
 
 def _has(line: Mapping[str, Any], text: str) -> bool:
     """Return whether a line has a text, as it was written or as it is printed."""
-    message = read(line["text"])
+    message = parse_message(line["text"])
     return any(text in each for each in (line["text"], message.text, message.stack))
 
 
@@ -74,4 +74,4 @@ def _print_line(line: Mapping[str, Any], place: str, output: Output) -> None:
     """Print a line as the service tells it, after its time and the place that it is from."""
     zone = " UTC" if output.out.isatty() else ""
     place = output.paint("dim", f"{line['time'][11:19]}{zone} {place}", output.out)
-    output.line(line, f"{place}  {output.logged(read(line['text']))}")
+    output.line(line, f"{place}  {output.logged(parse_message(line['text']))}")

@@ -7,7 +7,7 @@ from itertools import islice
 from shlex import quote
 from typing import Any, Final
 
-from automation.logs.lines import read
+from automation.logs.lines import parse_message
 from kn_lambda import dry_runs
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
@@ -124,7 +124,7 @@ def logs(given: Namespace, output: Output) -> None:
             for kind, data, _ in service.lines(path, follow="true" if given.follow else ""):
                 if kind == "message":
                     line = json.loads(data)
-                    output.line(line, output.logged(read(line["text"])))
+                    output.line(line, output.logged(parse_message(line["text"])))
                 if given.follow and _may_be_over(kind, data):
                     found = service.get(path_of("runs", given.run))
                     if found["state"] not in OPEN:

@@ -14,8 +14,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent, PlanOutdated
-from automation.events.field_readers import shown
-from automation.events.model import text_of
+from automation.events.field_readers import format_value
+from automation.events.model import to_json_text
 from automation.events.types import TYPES
 from service import strict_json
 from service.cloudevents import AS_STRUCTURED
@@ -75,7 +75,7 @@ async def planned(
     `edited` says that the event's code comes from the editor, and not from a form.
     """
     if event["type"] not in TYPES:
-        raise InvalidEvent(f"type: unknown event type {shown(event['type'])}")
+        raise InvalidEvent(f"type: unknown event type {format_value(event['type'])}")
     plan = await answer_to(console, request, {**event, "dryrun": True})
     return console.page(request, "change", event=event, plan=plan, edited=edited, outdated=outdated)
 
@@ -97,7 +97,7 @@ def said(answer: Answer) -> dict[str, Any]:
 async def sent(console: Console, request: Request, event: Mapping[str, Any]) -> Answer:
     """Send an event for the signed-in user, and return the reply. Raises PlatformError."""
     now = datetime.datetime.now(datetime.UTC).isoformat()
-    message = text_of({**event, "time": now})
+    message = to_json_text({**event, "time": now})
     return await console.cloud_events.handle(AS_STRUCTURED, message, request.state.context)
 
 

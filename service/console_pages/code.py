@@ -23,7 +23,7 @@ from automation.events.types import NEWER
 from automation.function_stacks.function_list import Query
 from automation.source import build_context
 from automation.source.build_context import File
-from automation.source.code import PIECE_BYTES
+from automation.source.code import CHUNK_BYTES
 from console.starter_code import LANGUAGES, TEMPLATES, Starter, starter
 from service.console_pages.change import answer_to, event_of, planned, result_page
 from service.console_pages.responses import Console, redirect_to
@@ -113,7 +113,7 @@ def _text(files: tarfile.TarFile, member: tarfile.TarInfo) -> str | None:
 
 def _pieces(files: tarfile.TarFile, member: tarfile.TarInfo) -> Iterable[bytes]:
     content = files.extractfile(member)
-    while content and (piece := content.read(PIECE_BYTES)):
+    while content and (piece := content.read(CHUNK_BYTES)):
         yield piece
 
 
@@ -122,7 +122,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     automation = console.automation
 
     async def texts_of(function: FunctionId, revision: int) -> Texts:
-        with await automation.code.of_revision(function, revision) as archive:
+        with await automation.code.open_revision(function, revision) as archive:
             return await asyncio.to_thread(Texts.of, archive)
 
     async def show(request: Request) -> Response:
@@ -155,7 +155,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             mine = Texts({**present.texts, **typed}, present.others)
             return editor(request, found, mine, revision=newest["revision"], diff=diff, outdated=True)
         changed = {path: text for path, text in typed.items() if present.texts.get(path) != text}
-        with await automation.code.of_revision(function, newest["revision"]) as archive:
+        with await automation.code.open_revision(function, newest["revision"]) as archive:
             made = await asyncio.to_thread(edited, archive, changed)
         event = event_of({"type": f"{NEWER}command.service.update", "subject": str(function)})
         event["data"] = {
@@ -206,7 +206,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
 async def _source(console: Console, function: FunctionId, digest: str, archive: IO[bytes]) -> dict[str, Any]:
     """Store and close an archive, and return it as `spec.source`."""
-    place = console.automation.code.place(function, digest)
+    place = console.automation.code.location(function, digest)
     with archive:
         await console.automation.code.put(place, archive)
     return {"type": "s3", "s3": {"bucket": place.bucket, "key": place.key}}

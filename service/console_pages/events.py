@@ -13,11 +13,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import schemas
-from automation.calls.subscribers import link
+from automation.calls.subscribers import parse_event_types
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import OWNER
+from automation.events.field_readers import TENANT_ATTRIBUTE
 from automation.events.model import FunctionId
-from automation.events.parser import SERVED, is_foreign
+from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import LEGACY, NEWER, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.runs.record import run_id
@@ -54,7 +54,7 @@ _FUNCTIONS: Final = _newer(
 )
 _CALLS: Final = _newer("invoke.sync", "invoke.async")
 _BUILDS: Final = _newer("command.build.retry", "command.build.cancel")
-_LATER: Final = [name for name in SERVED if name not in {*_FUNCTIONS, *_CALLS, *_BUILDS}]
+_LATER: Final = [name for name in ACCEPTED_TYPES if name not in {*_FUNCTIONS, *_CALLS, *_BUILDS}]
 
 _GROUPS: Final[Mapping[str, Sequence[str]]] = {
     "Functions": _FUNCTIONS,
@@ -118,9 +118,9 @@ def endpoints(console: Console) -> list[Endpoint]:
 async def _send_own(console: Console, request: Request, given: Mapping[str, str]) -> Response:
     """Send an event that functions take by their `on`, and say which of them do."""
     try:
-        if not is_foreign(own := given.get("own", "").strip()):
+        if not is_custom_type(own := given.get("own", "").strip()):
             raise InvalidEvent('this is a platform event type; use its form under "Platform events" below')
-        event = event_of({**given, "type": own}) | {OWNER: given.get("team", "").strip()}
+        event = event_of({**given, "type": own}) | {TENANT_ATTRIBUTE: given.get("team", "").strip()}
         answer = await answer_to(console, request, event)
     except PlatformError as error:
         return _own_form(console, request, given, error=error)
@@ -132,8 +132,8 @@ async def _send_own(console: Console, request: Request, given: Mapping[str, str]
 def _own_form(console: Console, request: Request, given: Mapping[str, str], **values: Any) -> Response:
     """Answer with the form as it was filled in, and who takes which type."""
     takers: dict[tuple[str, str], list[FunctionId]] = {}
-    for function, says in sorted(console.automation.subscribers.said.items()):
-        for name in dict.fromkeys(filter(is_foreign, link(*says).takes)):
+    for function, says in sorted(console.automation.subscribers.subscriptions.items()):
+        for name in dict.fromkeys(filter(is_custom_type, parse_event_types(*says).takes)):
             takers.setdefault((name, function.third_party_id), []).append(function)
     return console.page(
         request,
@@ -151,7 +151,7 @@ def _own_form(console: Console, request: Request, given: Mapping[str, str], **va
 def _form_of(given: Mapping[str, str]) -> Form:
     """Return the form for a type's data. Raises NotFound."""
     event_type = given.get("type", "")
-    if event_type not in SERVED:
+    if event_type not in ACCEPTED_TYPES:
         raise NotFound("the event type does not exist or cannot be sent by users")
     # The console's events have no dataschema, which means the first version.
     return Form(fields_of(schemas.document(event_type, TYPES[event_type].versions[0])), strict_json.loads)

@@ -51,7 +51,7 @@ async def _lines_of(
     key = function, revision, *what
     if key not in _lines:
         try:
-            with await automation.code.of_revision(function, revision) as archive:
+            with await automation.code.open_revision(function, revision) as archive:
                 texts = (await asyncio.to_thread(Texts.of, archive)).texts
         except PlatformError:
             return ()

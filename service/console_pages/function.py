@@ -12,12 +12,12 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.calls.statistics import HOURS
-from automation.calls.subscribers import Way
+from automation.calls.subscribers import EventRoute
 from automation.errors import PlatformError
-from automation.events.configuration import settings_of
+from automation.events.configuration import describe_settings
 from automation.events.model import FunctionId
 from automation.functions import texts
-from automation.functions.failed_calls import grouped
+from automation.functions.failed_calls import group_failures
 from automation.functions.status import Reason, status_of
 from automation.runs.record import DURABLE, JOB
 from console.graphs import Calls, Pin, count, pins_of
@@ -70,13 +70,13 @@ def endpoints(console: Console) -> list[Endpoint]:
             chain=chain,
             log=log,
             log_text=text,
-            failures=grouped(runs),
+            failures=group_failures(runs),
             jobs=[run for run in runs if run["kind"] == JOB][:SHOWN],
             durable=[run for run in runs if run["kind"] == DURABLE][:SHOWN],
             failures_instead=instead,
             conditions=status.conditions,
             lines=await lines_at(automation, found, place) if place else (),
-            settings=list(settings_of(found["configuration"])),
+            settings=list(describe_settings(found["configuration"])),
         )
 
     async def drift(request: Request) -> Response:
@@ -121,8 +121,8 @@ def _others(revisions: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
 class Chain:
     """A function between its neighbours."""
 
-    before: Sequence[Way]
-    after: Sequence[Way]
+    before: Sequence[EventRoute]
+    after: Sequence[EventRoute]
     calls: Mapping[FunctionId, str]
     """Calls of neighbours in the last hour, as far as they are known."""
 
@@ -130,7 +130,7 @@ class Chain:
 async def chain_of(automation: Automation, function: FunctionId) -> Chain | None:
     """Return a function's neighbours; None if it says nothing of events, or that is not known."""
     try:
-        before, after = automation.foreign_events.around(function)
+        before, after = automation.foreign_events.connections(function)
     except PlatformError:
         return None
     if not before and not after:
@@ -182,7 +182,7 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
     figures = {
         "Invocations": count(_sum(history.calls)),
         "Failed": count(errors),
-        **({"p95 latency": "about " + texts.seconds(max(slow))} if slow else {}),
+        **({"p95 latency": "about " + texts.format_duration(max(slow))} if slow else {}),
         "Replicas": count(history.instances[-1]) if history.instances else "0",
     }
     chart = Calls.of(history.calls, history.errors, _pins(found, _HOUR))

@@ -9,7 +9,7 @@ from typing import Final
 from automation.app import Automation
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
-from automation.logs.lines import SECOND, PodLine, read
+from automation.logs.lines import SECOND, PodLine, parse_message
 from automation.logs.queries import Query
 from automation.runs.record import run_id
 from service.console_pages.responses import Shared
@@ -81,11 +81,11 @@ class RecentLines:
         """
         known = self._known.pop(function, [])
         query = Query(after=known[-1].at - _LATE) if known else Query(tail=SEARCHED)
-        log = self._automation.function_logs.open(function, query)
+        log = self._automation.function_logs.open_runs(function, query)
         new, complete, end = list[PodLine](), False, time.monotonic() + _PATIENCE_SECONDS
         unread = ""
         try:
-            while not complete and (left := end - time.monotonic()) > 0 and (part := await log.read(left)):
+            while not complete and (left := end - time.monotonic()) > 0 and (part := await log.load(left)):
                 new += part.lines
                 complete, unread = part.ended, unread or part.unread
         finally:
@@ -103,7 +103,7 @@ class RecentLines:
 def line_of(function: FunctionId, line: PodLine) -> LogLine:
     """Return a line of a pod's log as pages show it."""
     at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-    said = read(line.text)
+    said = parse_message(line.text)
     return LogLine(
         at=f"{at:%H:%M:%S}",
         revision=line.revision,

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.calls.statistics import Day, Hours
+from automation.calls.statistics import DailyCounts, HourlyCounts
 from automation.errors import PlatformError
 from automation.function_stacks.function_list import Query
 from automation.functions.status import Level
@@ -60,10 +60,10 @@ class Row:
         return any(text.casefold() in each.casefold() for each in texts if each)
 
 
-def hours_of(row: Row, day: Day) -> Hours:
+def hours_of(row: Row, day: DailyCounts) -> HourlyCounts:
     """Return a function's calls in the last day."""
     name = naming.function_name(row.summary["third_party_id"], row.summary["parser_id"])
-    return day.functions.get(name) or Hours()
+    return day.functions.get(name) or HourlyCounts()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -154,7 +154,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     return [Endpoint("GET", PATH, list_functions)]
 
 
-async def day_of(automation: Automation) -> Day | None:
+async def day_of(automation: Automation) -> DailyCounts | None:
     """Return the calls of all functions in the last day; None if they are not known. Raises nothing."""
     try:
         return await automation.calls.day()

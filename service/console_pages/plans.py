@@ -40,12 +40,12 @@ def endpoints(console: Console) -> list[Endpoint]:
         found = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
         if not found:
             raise NotFound(
-                await automation.end_of_plan(plan_id)
+                await automation.plan_end_reason(plan_id)
                 or "no plan with this ID is pending approval; it was already approved or has expired"
             )
         plan, problem = await changed(request, plan_id)
         sender, parked = request.state.holder.sender, found[0]
-        own = approvals.are_one_person((sender.name, *sender.also), (parked["parked_by"] or "",))
+        own = approvals.is_same_person((sender.name, *sender.also), (parked["parked_by"] or "",))
         return console.page(
             request, "plan", place="plans", parked=parked, own=own, plan=plan, problem=problem
         )

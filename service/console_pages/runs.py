@@ -15,14 +15,24 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.dead_letters import views
-from automation.durable.runs import awaited_answer
+from automation.durable.runs import awaited_callback
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.failed_calls import grouped, message_of, place_of
+from automation.functions.failed_calls import group_failures, location_of, message_of
 from automation.functions.texts import with_subject
-from automation.logs.lines import QUIET, SECOND
+from automation.logs.lines import NON_ERROR_LEVELS, SECOND
 from automation.runs.list import MAX_LIMIT, Query
-from automation.runs.record import ANSWERED, CALL, DURABLE, FAILED, JOB, RUNNING, WAITING, Run, milliseconds
+from automation.runs.record import (
+    CALL,
+    DURABLE,
+    FAILED,
+    FAILURE_RESPONSE,
+    JOB,
+    RUNNING,
+    WAITING,
+    Run,
+    milliseconds,
+)
 from console.run_steps import Times, tree
 from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
@@ -105,10 +115,10 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
 
     async def _of_call(request: Request, found: Run, run: dict[str, Any]) -> dict[str, Any]:
-        if run["history"][-1]["what"] == ANSWERED:
+        if run["history"][-1]["what"] == FAILURE_RESPONSE:
             run["state"] = FAILED  # the service knows before the function's log tells
         runs, _ = await runs_of(automation, request, found.function)
-        (own,) = grouped([run], states=(run["state"],))
+        (own,) = group_failures([run], states=(run["state"],))
         fresh = (
             found.state in (WAITING, RUNNING)
             or datetime.datetime.now(datetime.UTC) - found.history[-1].at < _FRESH
@@ -120,19 +130,19 @@ def endpoints(console: Console) -> list[Endpoint]:
         return {
             "run": with_subject(run, letter),
             "message": message_of(run),
-            "went_well": found.went_well,
-            "reads": reads or letter is not None or found.went_well,
+            "went_well": found.succeeded_first_try,
+            "reads": reads or letter is not None or found.succeeded_first_try,
             "data": views.data_of(letter) if letter else run["data"],
             "throw_away": letter and dead_letters.address(letter["place"], "purge", letter=letter["id"]),
-            "where": place_of(run),
-            "same": next((one for one in grouped(runs) if one.kind == own.kind), own),
+            "where": location_of(run),
+            "same": next((one for one in group_failures(runs) if one.kind == own.kind), own),
             "lines": await failed_lines(automation, run),
             "log": list(map(_line, run["lines"])) or await _job_lines(automation, found),
         }
 
     async def _of_durable(request: Request, found: Run, run: dict[str, Any]) -> dict[str, Any]:
         runs, _ = await runs_of(automation, request, found.function)
-        asked = awaited_answer(run)
+        asked = awaited_callback(run)
         failed = [one for one in run["steps"] if one["state"] == FAILED and one["parent"] is None]
         broke = failed[-1] if failed and run["state"] == FAILED else None
         matters = asked or broke
@@ -233,7 +243,7 @@ def _value(text: str) -> Any:
 
 
 def _line(line: dict[str, Any]) -> LogLine:
-    return LogLine(at=line["time"][11:19], text=line["text"], failed=line["level"] not in QUIET)
+    return LogLine(at=line["time"][11:19], text=line["text"], failed=line["level"] not in NON_ERROR_LEVELS)
 
 
 async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
@@ -289,7 +299,7 @@ async def failed_calls(
         query = replace(query, after=page.after)
     found = await DataAccess.of(automation, request).runs(found)
     if like:
-        groups = grouped(run.as_json() for run in found)
+        groups = group_failures(run.as_json() for run in found)
         same = {one["id"] for group in groups for one in group.runs if group.has(like)}
         found = [run for run in found if run.id in same]
     return found[:MOST][::-1]

@@ -14,9 +14,18 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import long_messages
-from automation.consumer import DEAD, DELIVERED, DROPPED, FUNCTION, NOBODY, SERVICE, Dispatcher, Ingress
-from automation.dead_letters.letters import receive
-from automation.dead_letters.rabbitmq import Link, RabbitmqLetters
+from automation.consumer import (
+    DEAD_LETTERED,
+    DELIVERED,
+    DROPPED,
+    FUNCTION,
+    NO_RECEIVER,
+    SERVICE,
+    Dispatcher,
+    Ingress,
+)
+from automation.dead_letters.letters import parse_dead_letter
+from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, ReconnectingConnection
 from service.consumer.settings import Settings, read
 from service.doors import CONSUMER
 from service.health import Health
@@ -34,12 +43,12 @@ class Metrics(RequestMetrics):
 
     def __init__(self) -> None:
         super().__init__()
-        receivers, ends = (SERVICE, FUNCTION), (DELIVERED, DEAD)
+        receivers, ends = (SERVICE, FUNCTION), (DELIVERED, DEAD_LETTERED)
         text = "Events from RabbitMQ that were delivered, dead-lettered or dropped, by subscriber."
         self.deliveries = self._counter(
             "knative_lambda_deliveries_total", text, receiver=receivers, outcome=ends
         )
-        self.deliveries.labels(NOBODY, DROPPED)
+        self.deliveries.labels(NO_RECEIVER, DROPPED)
         text = "Deliveries that failed and were retried."
         self.retries = self._counter("knative_lambda_delivery_retries_total", text, receiver=receivers)
         text = "Time to deliver or dead-letter an event, including retries."
@@ -48,7 +57,7 @@ class Metrics(RequestMetrics):
     def count_delivery(self, receiver: str, outcome: str, seconds: float) -> None:
         """Count an event that was delivered, dead-lettered or dropped."""
         self.deliveries.labels(receiver, outcome).inc()
-        if receiver != NOBODY:
+        if receiver != NO_RECEIVER:
             self.seconds.labels(receiver).observe(seconds)
 
     def count_retry(self, receiver: str) -> None:
@@ -59,10 +68,13 @@ class Metrics(RequestMetrics):
 def create_app(settings: Settings) -> Starlette:
     """Return the application, which delivers events while it runs."""
     metrics, broker, http = Metrics(), settings.letters.server, settings.http
-    dispatcher = Dispatcher(broker, RabbitmqLetters(settings.letters), settings.route, metrics)
-    ingress, memory = Ingress(Link(broker), settings.exchange), ByteBudget(settings.in_flight_bytes)
+    dispatcher = Dispatcher(broker, RabbitmqDeadLetterStore(settings.letters), settings.route, metrics)
+    ingress, memory = (
+        Ingress(ReconnectingConnection(broker), settings.exchange),
+        ByteBudget(settings.in_flight_bytes),
+    )
     metrics.watch(
-        "knative_lambda_deliveries_under_way", "Events being delivered.", lambda: dispatcher.under_way
+        "knative_lambda_deliveries_under_way", "Events being delivered.", lambda: dispatcher.in_flight
     )
     text = "1 if events are being consumed from RabbitMQ, 0 if it is unreachable."
     metrics.watch("knative_lambda_consuming", text, lambda: dispatcher.consuming)
@@ -77,9 +89,9 @@ def create_app(settings: Settings) -> Starlette:
     async def take(request: Request) -> Response:
         """Answer 202 once the event is in RabbitMQ. The body is empty, because one would be a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
-            event = await long_messages.run(len(body), receive, request.headers.items(), body)
+            event = await long_messages.run(len(body), parse_dead_letter, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
-            await ingress.take(event)
+            await ingress.publish(event)
         return Response(status_code=202)
 
     @contextlib.asynccontextmanager
@@ -88,7 +100,7 @@ def create_app(settings: Settings) -> Starlette:
         try:
             yield
         finally:
-            dispatcher.end()
+            dispatcher.stop()
             await running
             await ingress.close()
 

@@ -15,17 +15,17 @@ from starlette.responses import Response
 
 from automation.dead_letters.letters import (
     REASONS,
-    Letters,
-    LettersFull,
-    LettersUnavailable,
+    DeadLetterQueueFull,
+    DeadLetterStore,
+    DeadLetterStoreUnavailable,
     Message,
     QueueInUse,
     QueueSessions,
-    keep,
-    receive,
+    parse_dead_letter,
+    to_stored_message,
 )
-from automation.dead_letters.local_folder import FolderLetters, FolderSessions, refused_event
-from automation.dead_letters.rabbitmq import RabbitmqLetters, RabbitmqSessions
+from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions, extract_rejected_event
+from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, RabbitmqSessions
 from automation.dead_letters.replays import DeadLetterManager
 from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
@@ -107,10 +107,12 @@ def create_app(settings: Settings) -> Starlette:
         """Answer 202 once the event is stored. The body is empty, because one would be a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
             # Parsed in this process: the container has no memory for a second one, as the service has.
-            letter = refused_event(receive(request.headers.items(), body), request.headers.get("host", ""))
+            letter = extract_rejected_event(
+                parse_dead_letter(request.headers.items(), body), request.headers.get("host", "")
+            )
             request.state.context.describe_unread(letter.attributes)
             now, most = datetime.datetime.now(datetime.UTC), settings.rules.most_replays
-            message = keep(letter, retries=settings.retries, most_replays=most, now=now)
+            message = to_stored_message(letter, retries=settings.retries, most_replays=most, now=now)
             await _put(letters, message, settings.patience_seconds)
         if letter.replays >= most:
             metrics.poison.inc()
@@ -124,7 +126,7 @@ def create_app(settings: Settings) -> Starlette:
         waiting = poison = math.nan
         with contextlib.suppress(DependencyUnavailable, TimeoutError):
             async with asyncio.timeout(DEPTH_SECONDS):
-                waiting, poison = await letters.depth(), await letters.poison()
+                waiting, poison = await letters.depth(), await letters.poison_depth()
         metrics.depth.set(waiting)
         metrics.poison_depth.set(poison)
         return await metrics.scrape(request)
@@ -144,33 +146,33 @@ def create_app(settings: Settings) -> Starlette:
     return application(routes(DEAD_LETTERS, endpoints, admit), metrics, health, lifespan)
 
 
-def _stores(settings: Settings) -> tuple[Letters, QueueSessions]:
+def _stores(settings: Settings) -> tuple[DeadLetterStore, QueueSessions]:
     """Return the store of dead letters, and its sessions for browsing."""
     if settings.folder:
-        return FolderLetters(settings.folder), FolderSessions(settings.folder)
+        return FolderDeadLetterStore(settings.folder), FolderSessions(settings.folder)
     assert settings.rabbitmq, "read() sets one of the two"
-    return RabbitmqLetters(settings.rabbitmq), RabbitmqSessions(settings.rabbitmq)
+    return RabbitmqDeadLetterStore(settings.rabbitmq), RabbitmqSessions(settings.rabbitmq)
 
 
-async def _readiness(letters: Letters) -> dict[str, str]:
+async def _readiness(letters: DeadLetterStore) -> dict[str, str]:
     """Return whether RabbitMQ is reachable, even with a full queue, or the reason why not."""
     try:
         async with asyncio.timeout(READY_TIMEOUT_SECONDS):
             await letters.check()
     except TimeoutError:
         return {"rabbitmq": f"no response within {READY_TIMEOUT_SECONDS:g} seconds"}
-    except LettersUnavailable as error:
+    except DeadLetterStoreUnavailable as error:
         return {"rabbitmq": f"{error.message}: {error.__cause__!r}"}
     return {"rabbitmq": "ok"}
 
 
-async def _put(letters: Letters, message: Message, patience_seconds: float) -> None:
+async def _put(letters: DeadLetterStore, message: Message, patience_seconds: float) -> None:
     """Store a letter. Raises LettersFull or LettersUnavailable at last: its sender then delivers it again."""
     deadline, wait = time.monotonic() + patience_seconds, FIRST_WAIT_SECONDS
     while True:
         try:
             return await letters.put(message)
-        except (LettersFull, LettersUnavailable):
+        except (DeadLetterQueueFull, DeadLetterStoreUnavailable):
             if time.monotonic() + wait > deadline:
                 raise
         await asyncio.sleep(wait)
@@ -187,7 +189,7 @@ async def replay_regularly(manager: DeadLetterManager, metrics: Metrics, every_s
 async def _pass(manager: DeadLetterManager) -> str:
     """Return the outcome of a scheduled replay; errors are logged, and the next one tries again."""
     try:
-        report = await manager.pass_schedule()
+        report = await manager.replay_due()
     except QueueInUse:
         return "taken"
     except PlatformError as error:

@@ -20,12 +20,12 @@ from urllib.parse import quote
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters.letters import DeadLetterQueue, Message, inside
-from automation.dead_letters.replays import Admit, DeadLetterManager, NotAllowed, Report
-from automation.dead_letters.views import MAX_COUNT, Query, read
+from automation.dead_letters.letters import DeadLetterQueue, Message, structured_attributes
+from automation.dead_letters.replays import Admit, DeadLetterManager, NotAllowed, ReplayReport
+from automation.dead_letters.views import MAX_COUNT, Query, parse_query
 from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX, is_structured
-from automation.events.parser import CHANGING
+from automation.events.parser import MUTATING_TYPES
 from components.settings.token_rules import DEPLOY, OPERATE
 from service import routing
 from service.authorization import needed
@@ -56,7 +56,7 @@ def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
 
     async def listed(request: Request) -> Response:
         fields = dict(request.query_params)
-        query = read(fields, count=_LISTED, also=frozenset(("place", "after")))
+        query = parse_query(fields, count=_LISTED, also=frozenset(("place", "after")))
         return JSONResponse(await manager.list(_place(fields), query, after=fields.get("after", "")))
 
     async def show(request: Request) -> Response:
@@ -67,12 +67,12 @@ def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
 
     async def replay(request: Request) -> Response:
         fields = await read_object(request, _EXAMPLE)
-        query = read(fields, count=_REPLAYED, also=frozenset(("place", "force")))
+        query = parse_query(fields, count=_REPLAYED, also=frozenset(("place", "force")))
         return JSONResponse((await replayed(request, fields, query)).document())
 
     async def replay_one(request: Request) -> Response:
         fields = await read_object(request, _EXAMPLE)
-        read(fields, count=1, also=frozenset(("place", "force")))
+        parse_query(fields, count=1, also=frozenset(("place", "force")))
         wanted = Query(wanted={"letter": request.path_params["letter"]}, count=1)
         report = await replayed(request, fields, wanted)
         if report.denied:
@@ -83,15 +83,15 @@ def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
 
     async def purge(request: Request) -> Response:
         fields = await read_object(request, _EXAMPLE)
-        query = read(fields, count=MAX_COUNT, also=frozenset(("place", "confirm")))
+        query = parse_query(fields, count=MAX_COUNT, also=frozenset(("place", "confirm")))
         if fields.get("confirm") is not True:
             raise InvalidEvent('purged dead letters cannot be restored; confirm with "confirm": true')
         return JSONResponse(await manager.purge(_place(fields), query))
 
     async def process(request: Request) -> Response:
-        return JSONResponse((await manager.pass_schedule(_admission(request))).document())
+        return JSONResponse((await manager.replay_due(_admission(request))).document())
 
-    async def replayed(request: Request, fields: Mapping[str, Any], query: Query) -> Report:
+    async def replayed(request: Request, fields: Mapping[str, Any], query: Query) -> ReplayReport:
         force = fields.get("force") is True
         return await manager.replay(_place(fields), query, admit=_admission(request), force=force)
 
@@ -148,10 +148,14 @@ def right_for(event: Message) -> str:
     Only events that may change a function are parsed: calls may be long, and this program has little memory.
     """
     content_type = event.content_type or ""
-    data_type = inside(event.body).get("datacontenttype", "") if is_structured(content_type) else content_type
+    data_type = (
+        structured_attributes(event.body).get("datacontenttype", "")
+        if is_structured(content_type)
+        else content_type
+    )
     if data_type.strip().lower().startswith(_EVENTS):
         return DEPLOY  # the Broker delivers data of this type as events of their own
-    if event.routing_key not in CHANGING:
+    if event.routing_key not in MUTATING_TYPES:
         return OPERATE
     attributes = {name: text for name, text in event.headers.items() if name.startswith(PREFIX)}
     headers = {name: quote(str(text)) for name, text in attributes.items()} | {"content-type": content_type}

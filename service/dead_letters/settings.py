@@ -10,7 +10,7 @@ from typing import Final
 
 from automation.dead_letters.local_folder import FolderSettings
 from automation.dead_letters.rabbitmq import RabbitmqSettings, Server
-from automation.dead_letters.replays import Rules
+from automation.dead_letters.replays import ReplayPolicy
 from service.http_settings import ProgramSettings, read_http
 from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 
@@ -35,7 +35,7 @@ class Settings(ProgramSettings):
     folder: FolderSettings | None
     """Where dead letters are files; None: they are in RabbitMQ."""
     rabbitmq: RabbitmqSettings | None
-    rules: Rules
+    rules: ReplayPolicy
     replay_seconds: float
     retries: int
     patience_seconds: float
@@ -77,7 +77,7 @@ def read_server(variables: Variables) -> Server:
     )
 
 
-def _folder(variables: Variables, rules: Rules) -> FolderSettings | None:
+def _folder(variables: Variables, rules: ReplayPolicy) -> FolderSettings | None:
     folder = variables.path("DLQ_FOLDER")
     if folder is None:
         return None
@@ -99,10 +99,10 @@ def _rabbitmq(variables: Variables) -> RabbitmqSettings:
     )
 
 
-def _rules(variables: Variables) -> Rules:
-    default = Rules()
+def _rules(variables: Variables) -> ReplayPolicy:
+    default = ReplayPolicy()
     gap_ms = variables.integer("REPLAY_DELAY_MS", 100, minimum=0, maximum=60_000)
-    return Rules(
+    return ReplayPolicy(
         most_replays=variables.integer("REPLAY_MAX_REPLAYS", default.most_replays, minimum=1, maximum=100),
         first_wait_seconds=variables.seconds(
             "REPLAY_FIRST_WAIT_SECONDS", default.first_wait_seconds, minimum=0

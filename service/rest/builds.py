@@ -13,11 +13,11 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
 from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, Query
-from automation.builds.logs import Piece
+from automation.builds.logs import LogChunk
 from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, Syntax
 from automation.events.types import NEWER
-from automation.provenance import PAYLOAD_TYPE, hex_of
+from automation.provenance import PAYLOAD_TYPE, digest_hex
 from service.cloudevents import Received, answer_body, parse_received
 from service.errors import NotFound, StateConflict
 from service.parts import Service
@@ -40,7 +40,7 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 _DIGITS: Final = 12
 
 _DIGEST: Final = Syntax(
-    "64 hex digits, with an optional `sha256:` prefix", lambda text: hex_of(text) is not None
+    "64 hex digits, with an optional `sha256:` prefix", lambda text: digest_hex(text) is not None
 )
 _SEARCH: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
 
@@ -103,20 +103,20 @@ def endpoints(service: Service) -> list[Endpoint]:
         return LogResponse(log, form, _events if form == EVENTS else _text, service.health)
 
     async def revision(request: Request) -> Response:
-        found = await automation.evidence.of_revision(function_of(request), revision_of(request))
+        found = await automation.provenance.of_revision(function_of(request), revision_of(request))
         if found is None:
             raise NotFound("revision not found, or it has expired; GET /provenance finds older revisions")
         return JSONResponse(dict(found))
 
     async def search(request: Request) -> Response:
         name, value = _asked(request.query_params)
-        evidence = automation.evidence
+        evidence = automation.provenance
         found = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
         return JSONResponse({"revisions": [dict(chain) for chain in found], "count": len(found)})
 
     async def attestation(request: Request) -> Response:
         build = await the_build(automation, request)
-        found = await automation.evidence.attestation(build)
+        found = await automation.provenance.attestation(build)
         if found is None:
             raise NotFound(
                 f"build {build.build_id} has no attestation: its image does not exist or has no digest"
@@ -125,7 +125,7 @@ def endpoints(service: Service) -> list[Endpoint]:
 
     async def sbom(request: Request) -> Response:
         build = await the_build(automation, request)
-        found = await automation.evidence.sbom(build)
+        found = await automation.provenance.sbom(build)
         if found is None:
             raise NotFound(f"build {build.build_id} has no SBOM: its image was not scanned")
         return Response(found, media_type="application/vnd.cyclonedx+json")
@@ -175,13 +175,13 @@ def _shown(build: Entry) -> dict[str, Any]:
     return {name: value for name, value in vars(build).items() if name not in _LONG}
 
 
-def _events(piece: Piece) -> str:
+def _events(piece: LogChunk) -> str:
     lines = "".join(f"id: {line.number}\ndata: {line.text}\n\n" for line in piece.lines)
     lines += event("waits", {"why": piece.waits}) if piece.waits else ""
     return lines + (event(END, _outcome(piece.ended), END) if piece.ended else "")
 
 
-def _text(piece: Piece) -> str:
+def _text(piece: LogChunk) -> str:
     return "".join(f"{line.text}\n" for line in piece.lines)
 
 

@@ -10,10 +10,10 @@ from typing import IO, Final
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from automation.builds.kept_code import MOVED
+from automation.builds.kept_code import MAX_CONCURRENT_TRANSFERS
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
-from automation.events.field_readers import shown
-from automation.ports import Source
+from automation.events.field_readers import format_value
+from automation.ports import ObjectLocation
 from automation.source import archives
 from service.errors import BodyTimeout, NotFound, PayloadTooLarge
 from service.parts import Service
@@ -32,13 +32,15 @@ _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 def endpoints(service: Service) -> list[Endpoint]:
     """Return the endpoints."""
     automation, piece_seconds = service.automation, service.settings.body_timeout_seconds
-    arriving = asyncio.Semaphore(MOVED)
+    arriving = asyncio.Semaphore(MAX_CONCURRENT_TRANSFERS)
 
-    def place(request: Request) -> Source:
+    def place(request: Request) -> ObjectLocation:
         function, digest = function_of(request), request.path_params["sha256"]
         if not _SHA256.fullmatch(digest):
-            raise InvalidEvent(f"sha256: {shown(digest)} is not allowed; allowed: 64 lower-case hex digits")
-        return automation.code.place(function, digest)
+            raise InvalidEvent(
+                f"sha256: {format_value(digest)} is not allowed; allowed: 64 lower-case hex digits"
+            )
+        return automation.code.location(function, digest)
 
     async def exists(request: Request) -> Response:
         found = place(request)
@@ -49,7 +51,9 @@ def endpoints(service: Service) -> list[Endpoint]:
     async def upload(request: Request) -> Response:
         wanted = place(request)
         if arriving.locked():
-            raise Saturated(f"{MOVED} archives are being uploaded, which is the limit; retry later")
+            raise Saturated(
+                f"{MAX_CONCURRENT_TRANSFERS} archives are being uploaded, which is the limit; retry later"
+            )
         async with arriving:
             with tempfile.TemporaryFile() as archive:
                 size = await _receive(request, archive, automation.code.limit_bytes, piece_seconds)
@@ -60,7 +64,7 @@ def endpoints(service: Service) -> list[Endpoint]:
 
     async def download(request: Request) -> Response:
         function, number = function_of(request), revision_of(request)
-        archive = await automation.code.of_revision(function, number)
+        archive = await automation.code.open_revision(function, number)
         name = f"{function.parser_id}-{number}.tar.gz"
         return StreamingResponse(
             _pieces(archive),

@@ -14,7 +14,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import PlatformError
-from automation.functions.status import Condition, Surroundings, conditions_of
+from automation.functions.status import Condition, EnvironmentObservations, environment_conditions
 from service import VERSION
 from service.parts import Service
 from service.responses import JSONResponse
@@ -40,7 +40,7 @@ class Environment:
         self._health = service.health
         self._letters = service.letters
         self._began = time.monotonic()
-        self._seen = Surroundings()
+        self._seen = EnvironmentObservations()
         self._seen_at = -math.inf
         self._looking: asyncio.Task[None] | None = None
 
@@ -50,25 +50,25 @@ class Environment:
             self._looking = asyncio.create_task(self._look())
         if self._looking:
             await asyncio.wait([self._looking])  # it goes on for others if this request ends
-        return conditions_of(self._seen)
+        return environment_conditions(self._seen)
 
     async def _look(self) -> None:
         try:
             states, broker, triggers, backlog, rabbitmq, (letters, poison) = await asyncio.gather(
                 _in_time(self._health.recent_states(), {}),
-                _in_time(self._automation.try_broker(), _SILENT),
+                _in_time(self._automation.probe_broker(), _SILENT),
                 _in_time(self._automation.observations.find_unready_triggers(), []),
                 _in_time(self._automation.observations.backlog(), {}),
                 _in_time(self._rabbitmq(), self._without_letters(_SILENT)),
                 _in_time(self._depths(), (0, 0)),
             )
             away = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
-            self._seen = Surroundings(
+            self._seen = EnvironmentObservations(
                 away=away,
                 broker=broker,
                 unready_triggers=triggers,
                 backlog=backlog,
-                unknown=sorted(map(str, self._automation.troubles.unknown)),
+                unknown=sorted(map(str, self._automation.health_monitor.unknown)),
                 failing_tasks=list(map(vars, self._automation.task_failures.current())),
                 dead_letters=letters,
                 poison=poison,
@@ -106,7 +106,7 @@ def endpoints(service: Service, environment: Environment) -> list[Endpoint]:
         return JSONResponse({"conditions": [one.as_json() for one in await environment.conditions()]})
 
     async def broker(request: Request) -> Response:
-        why = await service.automation.try_broker()
+        why = await service.automation.probe_broker()
         triggers = await _in_time(service.automation.observations.find_unready_triggers(), [])
         return JSONResponse({"takes_events": not why, "why": why or None, "unready_triggers": triggers})
 

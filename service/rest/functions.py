@@ -90,7 +90,7 @@ def endpoints(service: Service) -> list[Endpoint]:
 
     async def unknown(request: Request) -> Response:
         """Name the functions that are in the cluster, while the state does not know them."""
-        return JSONResponse({"functions": [vars(one) for one in sorted(automation.troubles.unknown)]})
+        return JSONResponse({"functions": [vars(one) for one in sorted(automation.health_monitor.unknown)]})
 
     async def plan_restoration(request: Request) -> Response:
         function = function_of(request)
@@ -126,7 +126,9 @@ async def trial_of(automation: Automation, request: Request, found: Mapping[str,
     function, trial = function_of(request), found["trial"]
     if trial is None:
         raise NotFound(f"{function} has no replay test; deploy it with --try, or set `try: true` in spec")
-    calls = await automation.tried_calls(function, trial["id"], with_data=request.state.holder.sees_data)
+    calls = await automation.replay_test_results(
+        function, trial["id"], with_data=request.state.holder.sees_data
+    )
     return {**trial, "calls": calls}
 
 

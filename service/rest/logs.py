@@ -20,11 +20,11 @@ from starlette.types import Message, Receive, Scope, Send
 
 from automation.builds.logs import Log
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
-from automation.events.field_readers import Syntax, shown
+from automation.events.field_readers import Syntax, format_value
 from automation.events.http_binding import media_type
 from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.queries import Part, Query
+from automation.logs.queries import LogBatch, Query
 from service.data_access import DataAccess
 from service.errors import NotAcceptable, NotFound
 from service.health import Health
@@ -123,27 +123,27 @@ def log_of(
         after=after,
     )
     access = DataAccess.of(service.automation, request)
-    log = _VisibleLog(service.automation.function_logs.open(function, query), function, access)
+    log = _VisibleLog(service.automation.function_logs.open_runs(function, query), function, access)
     return LogResponse(log, form, _events if form == EVENTS else _text, service.health)
 
 
 class _VisibleLog:
     """A function's log as one reader may see it. Masks are checked for each part: a log may be followed."""
 
-    def __init__(self, log: Log[Part], function: FunctionId, access: DataAccess) -> None:
+    def __init__(self, log: Log[LogBatch], function: FunctionId, access: DataAccess) -> None:
         self._log = log
         self._function = function
         self._access = access
 
-    async def read(self, patience_seconds: float) -> Part | None:
-        part = await self._log.read(patience_seconds)
+    async def load(self, patience_seconds: float) -> LogBatch | None:
+        part = await self._log.load(patience_seconds)
         return part and replace(part, lines=tuple(await self._access.lines(self._function, part.lines)))
 
     def close(self) -> None:
         self._log.close()
 
 
-def _events(part: Part) -> str:
+def _events(part: LogBatch) -> str:
     state: dict[str, object] = {"pods": part.pods, "message": _NO_PODS if part.pods == 0 else "running"}
     unread: dict[str, object] = {"message": f"{_UNREAD}: {part.unread}"}
     return "".join(
@@ -163,7 +163,7 @@ def _data(lines: tuple[PodLine, ...]) -> Iterator[str]:
         yield f"{mark}data: {json.dumps(_shown(line))}\n\n"
 
 
-def _text(part: Part) -> str:
+def _text(part: LogBatch) -> str:
     notes = f"# {_NO_PODS}\n" if part.pods == 0 else ""
     notes += f"# {_UNREAD}: {part.unread}\n" if part.unread else ""
     return notes + "".join(f"{line.pod} {line.text}\n" for line in part.lines)
@@ -189,7 +189,7 @@ _Piece_co = TypeVar("_Piece_co", bound=Piece, covariant=True)
 class OpenLog(Protocol[_Piece_co]):
     """A log that is being read."""
 
-    async def read(self, patience_seconds: float) -> _Piece_co | None:
+    async def load(self, patience_seconds: float) -> _Piece_co | None:
         """Return the next part; None if none arrives in time. Raises PlatformError."""
 
     def close(self) -> None:
@@ -235,7 +235,7 @@ async def _written(
     yield _QUIET[form]
     while not health.draining:
         try:
-            piece = await log.read(LOOK_SECONDS)
+            piece = await log.load(LOOK_SECONDS)
         except PlatformError as error:
             if form == EVENTS:
                 yield event("error", {"error": error.message, "error_type": error.error_type})
@@ -263,7 +263,7 @@ def form_of(request: Request) -> str:
         return EVENTS
     if TEXT in ranges:
         return TEXT
-    raise NotAcceptable(f"logs are not available as {shown(accept)}; accept {EVENTS} or {TEXT}")
+    raise NotAcceptable(f"logs are not available as {format_value(accept)}; accept {EVENTS} or {TEXT}")
 
 
 def last_of(request: Request, digits: int) -> tuple[int, bool]:
@@ -275,5 +275,5 @@ def last_of(request: Request, digits: int) -> tuple[int, bool]:
     if last in ("", END):
         return 0, last == END
     if not (last.isascii() and last.isdecimal() and len(last) <= digits):
-        raise InvalidEvent(f"last-event-id: {shown(last)} is not an ID from this log; omit the header")
+        raise InvalidEvent(f"last-event-id: {format_value(last)} is not an ID from this log; omit the header")
     return int(last), False

@@ -7,7 +7,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import NAME, Syntax, shown
+from automation.events.field_readers import NAME, Syntax, format_value
 from automation.events.model import FunctionId
 from service.errors import NotFound
 from service.request_context import correlation_id
@@ -56,10 +56,10 @@ def problems_of(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[st
     """Return what is wrong with one parameter."""
     syntax = allowed.get(name)
     if syntax is None:
-        return [f"unknown parameter {shown(name)}; allowed: {', '.join(allowed)}"]
+        return [f"unknown parameter {format_value(name)}; allowed: {', '.join(allowed)}"]
     if syntax.accepts(value):
         return []
-    return [f"{name}: {shown(value)} is not allowed; allowed: {syntax.allowed}"]
+    return [f"{name}: {format_value(value)} is not allowed; allowed: {syntax.allowed}"]
 
 
 _REVISION: Final = up_to(MAX_REVISION)

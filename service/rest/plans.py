@@ -11,10 +11,10 @@ from starlette.responses import Response
 from automation import long_messages
 from automation.app import Automation
 from automation.errors import InvalidEvent, PlanOutdated
-from automation.events.field_readers import NAME, PLAN_ID, Fields, Syntax, shown
+from automation.events.field_readers import NAME, PLAN_ID, Fields, Syntax, format_value
 from automation.events.model import Event, Reply, Sender
-from automation.functions.approvals import PARKED, Ending
-from automation.pending_plans import DEFAULT_LIMIT, MAX_LIMIT, PLACE, Query
+from automation.functions.approvals import PARKED, ApprovalOutcome
+from automation.pending_plans import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
 from service.cloudevents import answer_body, read_packed
 from service.errors import NotFound
 from service.parts import Service
@@ -30,7 +30,7 @@ _BEGINNING: Final = re.compile(r"(?:plan-)?([0-9a-f]{6,32})")
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": NAME,
     "limit": parameters.up_to(MAX_LIMIT),
-    "continue": PLACE,
+    "continue": PAGE_TOKEN,
 }
 
 
@@ -89,7 +89,7 @@ async def approve_plan(service: Service, request: Request) -> tuple[Event, Reply
         waiting = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
         if not waiting:
             raise
-        sender, message = waiting[0]["parked_by"], await automation.event_of_plan(plan_id)
+        sender, message = waiting[0]["parked_by"], await automation.read_plan_event(plan_id)
         context.sender = Sender(name=sender) if sender else None
         event, reply = await resend_event(service, context, plan_id, {})
         if reply.status != PARKED or message is None:
@@ -106,10 +106,10 @@ async def resend_event(
     service: Service, context: RequestContext, plan_id: str, extensions: Mapping[str, Any]
 ) -> tuple[Event, Reply]:
     """Process the event of a plan again, with additional attributes. Raises NotFound."""
-    message = await service.automation.event_of_plan(plan_id)
+    message = await service.automation.read_plan_event(plan_id)
     if message is None:
         raise NotFound(
-            await service.automation.end_of_plan(plan_id)
+            await service.automation.plan_end_reason(plan_id)
             or "no event is stored for this plan; GET /plans lists all pending plans. To approve an "
             "event from a batch, resend it with the planid attribute"
         )
@@ -121,11 +121,11 @@ async def resend_event(
 async def reject_plan(automation: Automation, request: Request, reason: str) -> dict[str, Any]:
     """Reject the plan of the path, and return the response's body. Raises NotFound."""
     plan_id, holder = await plan_id_of(automation, request), request.state.holder
-    ending = Ending(reason=reason, by=holder.name)
+    ending = ApprovalOutcome(reason=reason, by=holder.name)
     found = await automation.reject_plan(plan_id, ending)
     if found is None:
         raise NotFound(
-            await automation.end_of_plan(plan_id)
+            await automation.plan_end_reason(plan_id)
             or "no pending plan has this ID; GET /plans lists all pending plans"
         )
     function, parked = found
@@ -147,8 +147,8 @@ def query_of(asked: QueryParams) -> Query:
 
 def _reason(body: dict[str, Any]) -> str:
     """Return the reason of a rejection. Raises InvalidEvent."""
-    problems = [f"unknown field {shown(name)}; allowed: reason" for name in body if name != "reason"]
-    reason = Fields(body, problems).prose("reason", limit=MAX_REASON_CHARACTERS)
+    problems = [f"unknown field {format_value(name)}; allowed: reason" for name in body if name != "reason"]
+    reason = Fields(body, problems).free_text("reason", limit=MAX_REASON_CHARACTERS)
     if problems:
         raise InvalidEvent(f"invalid body: {'; '.join(problems)}", details=tuple(problems))
     return reason

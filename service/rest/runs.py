@@ -15,18 +15,18 @@ from starlette.responses import Response
 
 from automation import long_messages, untrusted_json
 from automation.app import Automation
-from automation.calls.messages import FAILS, as_entry, shown
+from automation.calls.messages import MIN_ERROR_STATUS, as_entry, response_json
 from automation.dead_letters import views
-from automation.durable.checks import MAX_BYTES, REPLAYS, Replays, redact_report
-from automation.durable.operations import Refused
+from automation.durable.checks import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
+from automation.durable.operations import RequestRejected
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import NAME, Syntax
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.runs.calls import Filter
+from automation.runs.calls import RunFilter
 from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
-from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
+from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
 from automation.runs.redaction import redact_lines, redact_response, redact_steps
 from service import dead_letter_client
 from service.cloudevents import AS_STRUCTURED, read
@@ -105,7 +105,7 @@ def endpoints(service: Service) -> list[Endpoint]:
         return log_of(service, request, found.function, log_query(found))
 
     async def waiting(request: Request) -> Response:
-        runs = await automation.durable_runs.open(function_of(request))
+        runs = await automation.durable_runs.open_runs(function_of(request))
         return JSONResponse({"count": len(runs), "revisions": Counter(one.revision for one in runs)})
 
     async def check(request: Request) -> Response:
@@ -121,7 +121,7 @@ def endpoints(service: Service) -> list[Endpoint]:
 
     async def questions(request: Request) -> Response:
         """For code that is not deployed: whoever has it is asked what it would do."""
-        found = await automation.durable_checks.questions(function_of(request))
+        found = await automation.durable_checks.replay_inputs(function_of(request))
         if found:  # they hold whole journals, and a replay of redacted ones would give wrong verdicts
             await DataAccess.of(automation, request).require(function_of(request))
         return JSONResponse({"questions": found})
@@ -152,7 +152,9 @@ async def listed(automation: Automation, asked: QueryParams, *, with_data: bool)
     query = Query(**given)
     if not (every or slowest or text):
         return await automation.runs.list(query)
-    return await automation.list_calls(query, Filter(with_data=with_data, text=text, slowest=bool(slowest)))
+    return await automation.list_invocations(
+        query, RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
+    )
 
 
 async def the_run(automation: Automation, request: Request) -> Run:
@@ -164,7 +166,9 @@ async def the_run(automation: Automation, request: Request) -> Run:
     found = None
     if _ID.fullmatch(run_id):
         with_data = request.state.holder.sees_data
-        found = await automation.runs.find(run_id) or await automation.find_call(run_id, with_data=with_data)
+        found = await automation.runs.find(run_id) or await automation.find_invocation(
+            run_id, with_data=with_data
+        )
     if found is None:
         raise NotFound(
             "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
@@ -209,8 +213,8 @@ async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
     lines = list[PodLine]()
     with contextlib.suppress(PlatformError):
         query = replace(log_query(run), tail=_LINES)
-        with contextlib.closing(automation.function_logs.open(run.function, query)) as log:
-            while part := await log.read(_PATIENCE_SECONDS):
+        with contextlib.closing(automation.function_logs.open_runs(run.function, query)) as log:
+            while part := await log.load(_PATIENCE_SECONDS):
                 lines += part.lines
                 if part.ended:
                     break
@@ -250,11 +254,11 @@ async def send_again(
     if run.kind == JOB:
         if run.state in (WAITING, RUNNING):
             raise StateConflict(f"this run is {run.state}: wait until it finishes, or cancel it first")
-        await automation.repeat_run(run, request.state.holder.name)
+        await automation.retry_run(run, request.state.holder.name)
         return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
     if run.kind == DURABLE:
         return await _repeated(automation, request, run)
-    if run.went_well:
+    if run.succeeded_first_try:
         raise StateConflict(
             "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
         )
@@ -266,9 +270,7 @@ async def send_again(
     message, context = await automation.runs.event(run.id), context or request.state.context
     # Quick functions fail again before the dead letter's replay is answered.
     now = datetime.datetime.now(datetime.UTC)
-    again = replace(
-        run.entry, kind=SENT_AGAIN, at=now, pod="", lines=(), more=0, by=request.state.holder.name
-    )
+    again = replace(run.entry, kind=RESENT, at=now, pod="", lines=(), more=0, by=request.state.holder.name)
     if message is None:
         await dead_letter_client.replay(service.letters, request, run)
         await automation.runs.add(again)
@@ -279,8 +281,8 @@ async def send_again(
     if reply.answer is None or not isinstance(event, Invocation):
         return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
     await automation.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
-    status = "failed" if reply.answer.status >= FAILS else "succeeded"
-    result = redact_response(shown(reply.answer)) if run.is_redacted else shown(reply.answer)
+    status = "failed" if reply.answer.status >= MIN_ERROR_STATUS else "succeeded"
+    result = redact_response(response_json(reply.answer)) if run.is_redacted else response_json(reply.answer)
     return {"run_id": run.id, "status": status, "message": reply.message, "result": result}
 
 
@@ -297,7 +299,7 @@ def _is_answer(said: Any) -> bool:
         isinstance(said, dict)
         and isinstance(said.get("run"), str)
         and isinstance(said.get("replays"), list)
-        and len(said["replays"]) == REPLAYS
+        and len(said["replays"]) == REPLAYS_PER_RUN
         and all(map(_is_replay, said["replays"]))
     )
 
@@ -316,7 +318,7 @@ async def _steps_of(automation: Automation, run: Run) -> Mapping[str, Any]:
     """Return the data and steps of a durable run, and its end if that is not recorded yet."""
     try:
         found = await automation.durable_runs.describe_steps(run.id)
-    except Refused:  # its steps were deleted, some days after its end
+    except RequestRejected:  # its steps were deleted, some days after its end
         return {"data": None, "steps": []}
     found = redact_steps(found) if run.is_redacted else found
     return {name: value for name, value in found.items() if run.state == RUNNING or name not in _ENDS}
@@ -342,13 +344,13 @@ async def answer_step(
         raise StateConflict("this run is not waiting for a callback: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
     told = None if error is None else {"ErrorMessage": error}
-    await _allowed(automation.durable_runs.answer_step(run.id, step, payload, told, by))
+    await _allowed(automation.durable_runs.complete_step(run.id, step, payload, told, by))
 
 
 async def _repeated(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
     """Begin a run with the data of one that has ended, `from` a step on. Raises StateConflict."""
     step, by = request.query_params.get("from", ""), request.state.holder.name
-    again = await _allowed(automation.durable_runs.repeat(run.id, step, by))
+    again = await _allowed(automation.durable_runs.retry_run(run.id, step, by))
     return {
         "run_id": again,
         "status": "accepted",
@@ -360,5 +362,5 @@ async def _repeated(automation: Automation, request: Request, run: Run) -> dict[
 async def _allowed(doing: Awaitable[_T]) -> _T:
     try:
         return await doing
-    except Refused as error:
+    except RequestRejected as error:
         raise StateConflict(str(error)) from error

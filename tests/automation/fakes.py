@@ -57,7 +57,7 @@ class Functions(Fake):
             self.held.wait(10)
         return self.answer
 
-    def obstacle(self, name, path):
+    def unreachable_reason(self, name, path):
         return ""
 
     def probe(self, name, headers):
@@ -101,7 +101,7 @@ class Pods(Fake):
         status = {"containerStatuses": [{"name": "function", "restartCount": int(name in self.before)}]}
         return {"metadata": {"name": name, "creationTimestamp": stamp(0), "labels": labels}, "status": status}
 
-    def read(self, pod, *, since, tail, limit, previous):
+    def load(self, pod, *, since, tail, limit, previous):
         self.reads[pod] += 1
         if pod in self.lost:
             raise DependencyUnavailable("no route to host")
@@ -136,34 +136,34 @@ class JobCluster(Fake):
     def pod(self, job):
         return self.pods.get(job)
 
-    def refusal(self, job):
+    def rejection_reason(self, job):
         return self.refusals.get(job, "")
 
-    def begin(self, job):
+    def resume(self, job):
         if job not in self.all:
             return False
         self.all[job]["spec"]["suspend"] = False
         self.all[job]["status"]["startTime"] = worlds.NOW.isoformat()
         return True
 
-    def settle(self, job):
+    def mark_recorded(self, job):
         if job in self.all:
             self.all[job]["settled"] = True
 
     def delete(self, job):
         self.all.pop(job, None)
 
-    def answer(self, pod):
+    def read_response(self, pod):
         return self.answers.get(pod)
 
-    report = answer
+    report = read_response
 
-    def trials(self):
+    def replay_test_jobs(self):
         found = [job for name, job in self.all.items() if name.startswith("trial-")]
         made = {"uid": "1", "creationTimestamp": worlds.NOW.isoformat()}
         return [{**job, "metadata": made | job["metadata"]} for job in found]
 
-    def provide(self, config_map):
+    def ensure_config_map(self, config_map):
         assert config_map["metadata"]["name"] in self.all
 
     def end(self, job, status=None, *, at=60, reason="", kind="", **said):
@@ -183,10 +183,10 @@ class Services(Fake):
     def __init__(self):
         self.earlier, self.ports = "", ()
 
-    def pending(self):
+    def list_pending_rollouts(self):
         return []
 
-    def functions(self):
+    def list_functions(self):
         return []
 
     def service(self, function):
@@ -213,10 +213,10 @@ class Subscriptions:
     def __init__(self):
         self._closed = threading.Event()
 
-    def all(self):
+    def list_all(self):
         return {}, ""
 
-    def changes(self, version, seconds):
+    def watch(self, version, seconds):
         self._closed.wait(seconds)
         return iter(())
 

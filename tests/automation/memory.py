@@ -7,12 +7,12 @@ from dataclasses import replace
 from typing import IO
 
 from automation.errors import DependencyUnavailable, SourceNotFound
-from automation.periodic_tasks import Place
-from automation.ports import ByteStream, LiveLog, Source
-from automation.source.archives import parser_of
+from automation.periodic_tasks import Position
+from automation.ports import ByteStream, LiveLog, ObjectLocation
+from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
 from automation.source.languages import object_name
-from automation.source.limits import Limits
+from automation.source.limits import SourceLimits
 from tests.automation.fakes import Fake
 
 
@@ -22,12 +22,12 @@ class MemoryStore(Fake):
     Each step on the dictionary is atomic, and loops go through copies: threads need no lock.
     """
 
-    def __init__(self, context_bucket: str = "contexts", limits: Limits = Limits()) -> None:  # noqa: B008 - frozen
+    def __init__(self, context_bucket: str = "contexts", limits: SourceLimits = SourceLimits()) -> None:  # noqa: B008 - frozen
         self.context_bucket = context_bucket
         self.objects: dict[tuple[str, str], bytes] = {}
         self._limits = limits
 
-    def read(self, source: Source) -> Code:
+    def load(self, source: ObjectLocation) -> Code:
         folder = source.key.rstrip("/") + "/"
         found = {
             key.removeprefix(folder): Member(size=len(data), place=key)
@@ -35,21 +35,21 @@ class MemoryStore(Fake):
             if bucket == source.bucket and key.startswith(folder) and not key.endswith("/")
         }
         code = Code(found or self._single(source), lambda wanted: self._contents(source.bucket, wanted))
-        code = parser_of(code) if found else code
-        self._limits.refuse_stored(code.sizes)
+        code = select_source_files(code) if found else code
+        self._limits.validate_stored(code.sizes)
         return code
 
-    def copy(self, source: Source, target: Source) -> bool:
+    def copy(self, source: ObjectLocation, target: ObjectLocation) -> bool:
         found = self.objects.get((source.bucket, source.key))
         if found is not None:
             self.objects[target.bucket, target.key] = found
         return found is not None
 
-    def keys(self, folder: Source) -> list[str]:
+    def keys(self, folder: ObjectLocation) -> list[str]:
         inside = (key for bucket, key in self.objects.copy() if bucket == folder.bucket)
         return sorted(key for key in inside if key.startswith(folder.key))
 
-    def remove(self, place: Source) -> None:
+    def remove(self, place: ObjectLocation) -> None:
         self.objects.pop((place.bucket, place.key), None)
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
@@ -74,7 +74,7 @@ class MemoryStore(Fake):
                 raise DependencyUnavailable(f"{member.place} was taken away while it was read; send again")
             yield (data,)
 
-    def _single(self, source: Source) -> dict[str, Member]:
+    def _single(self, source: ObjectLocation) -> dict[str, Member]:
         key = source.key.rstrip("/")
         data = self.objects.get((source.bucket, key))
         if data is None:
@@ -118,14 +118,14 @@ class MemoryScanCursor(Fake):
     """See ScanCursor: for several replicas in one process."""
 
     def __init__(self) -> None:
-        self._known = Place()
+        self._known = Position()
         self._moves = itertools.count(1)
         self._lock = threading.Lock()
 
-    def place(self) -> Place:
+    def position(self) -> Position:
         return self._known
 
-    def move(self, place: Place) -> bool:
+    def advance(self, place: Position) -> bool:
         with self._lock:
             if place.version != self._known.version:
                 return False
@@ -140,7 +140,7 @@ class MemoryStream:
         self._pieces = iter(pieces)
         self.closed = False
 
-    def read(self) -> bytes:
+    def load(self) -> bytes:
         return b"" if self.closed else next(self._pieces, b"")
 
     def close(self) -> None:
@@ -154,13 +154,13 @@ class MemoryLogs(Fake):
         self.logs: dict[str, bytes] = {}
         self.scans: dict[str, bytes] = {}
 
-    def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
+    def open_runs(self, job_name: str, *, follow: bool) -> LiveLog | None:
         log = self.logs.get(job_name)
         return None if log is None else LiveLog(MemoryStream([log]), ended=True)
 
-    def obstacle(self, job_name: str) -> str:
+    def pending_reason(self, job_name: str) -> str:
         return ""
 
-    def scanned(self, job_name: str) -> ByteStream | None:
+    def open_scanner_log(self, job_name: str) -> ByteStream | None:
         log = self.scans.get(job_name)
         return None if log is None else MemoryStream([log])

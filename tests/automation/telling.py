@@ -10,7 +10,7 @@ from automation import schemas
 from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
 from automation.events.types import TYPES
-from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, Outbox, Sinks
+from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, Outbox, Sinks
 from automation.outbox.sent_events import OutboxConfig
 from tests.automation.conftest import World
 from tests.automation.fakes import Fake
@@ -32,7 +32,7 @@ class Listener(Fake):
     def send(self, message):
         event = json.loads(message.body)
         if event.get("type") in self.refused:
-            raise EventRefused("400 no such type")
+            raise EventRejected("400 no such type")
         fails, after = self._random.random() < self.failing, self._random.random() < 0.5
         if fails and not after:
             raise DependencyUnavailable("the listener fails")
@@ -68,7 +68,9 @@ class TellingWorld(World):
 
     def restart(self):
         telling = OutboxConfig(kinds=self.kinds, environment="local", url_of=self.settings.url_of)
-        sinks = [GuardedSink(listener, Breaker(NEVER_OPEN)) for listener in (self.broker, self.scheduler)]
+        sinks = [
+            GuardedSink(listener, CircuitBreaker(NEVER_OPEN)) for listener in (self.broker, self.scheduler)
+        ]
         self.outbox = Outbox(telling, Sinks(*sinks))
         super().restart()
 

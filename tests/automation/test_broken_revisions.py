@@ -7,7 +7,7 @@ import pytest
 from automation.events.configuration import Configuration, Durable, RolloutPolicy
 from automation.events.model import FunctionPromote
 from automation.functions.state import ServiceLost
-from automation.rollout_watcher import observed
+from automation.rollout_watcher import service_observation
 from components.settings.functions import FunctionSettings
 from emulator.serving.statuses import resolve_targets, route_status, service_status
 from tests.automation.test_public_access import ANONYMOUS, IMAGE, TOKEN_A, Site
@@ -34,7 +34,9 @@ class Routed(Site):
         configuration = {"status": {**names, "conditions": [{"type": "Ready", "status": "True"}]}}
         route = {"status": route_status({"metadata": {"generation": 1}}, self.route, assigned, "")}
         status = service_status({"metadata": {"generation": 1}}, configuration, route)
-        return self.automation.apply(self.function, observed({**service, "status": status}))
+        return self.automation.process_observation(
+            self.function, service_observation({**service, "status": status})
+        )
 
     def settle(self):
         while self.observe():

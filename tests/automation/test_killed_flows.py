@@ -135,7 +135,7 @@ def end_of(folder, flow, **settings):
     state = world.recorded
     world.outbox.send(STACK, state)
     world.outbox.close(30)
-    world.build_starter.round()
+    world.build_starter.run_once()
     code = world.parts.kept_code
     code.settle(state, code.hashes(STACK), forgotten=False)  # as the hourly sweep does
     for one in world.cluster.objects.values():

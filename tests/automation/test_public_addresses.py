@@ -14,7 +14,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions.address_status import check_host_length, find_problem
 from automation.functions.state import FunctionState
-from automation.functions.status import outcome, status_of
+from automation.functions.status import deployment_outcome, status_of
 from components import naming
 from components.settings.functions import FunctionSettings
 from tests.automation.tables import cases
@@ -114,7 +114,7 @@ async def test_a_missing_certificate_is_reported_and_fails_no_rollout(minutes, s
     (pending,) = listed["conditions"]
     assert (listed["state"], pending["level"], pending["remedies"][0]["command"]) == (state, level, command)
     assert pending["line"] == f"the public address is waiting for its certificate: {SELF_CHECK}"
-    assert (described["phase"], outcome(described, 1)) == ("ready", None)
+    assert (described["phase"], deployment_outcome(described, 1)) == ("ready", None)
 
 
 async def test_the_condition_ends_when_the_certificate_is_issued(world):

@@ -22,8 +22,8 @@ RUNNING = ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
 def reconcile(world):
     """Run the two rounds after which a stack is updated; return how many were."""
     reconciler = Reconciler(world.parts, world.automation.apply)
-    assert reconciler.round() == 0, "a sender that retries goes first"
-    return reconciler.round()
+    assert reconciler.run_once() == 0, "a sender that retries goes first"
+    return reconciler.run_once()
 
 
 def kill_after(world, verb, kind, event):
@@ -142,20 +142,20 @@ def test_a_recovery_that_fails_is_retried_and_logged_in_every_round(running, cap
         running.do(running.delete())
     reconciler = Reconciler(running.parts, running.automation.apply)
     for _ in range(4):
-        reconciler.round()
+        reconciler.run_once()
     reasons = [one.kl_error for one in caplog.records if one.message == "failed to reconcile a function"]
     assert ["cannot delete Trigger" in reason for reason in reasons] == [True] * 3
     running.cluster.refusals.clear()
-    reconciler.round()
+    reconciler.run_once()
     assert running.cluster.kinds() == []
 
 
 def test_a_round_reads_only_stacks_that_have_changed(running):
     reconciler = Reconciler(running.parts, running.automation.apply)
-    reconciler.round()
+    reconciler.run_once()
     running.specify(image=IMAGE, function=FunctionId("tp1", "p2"))
     running.engine.outputs = reads = Mock(wraps=running.engine.outputs)
-    reconciler.round()
+    reconciler.run_once()
     reads.assert_called_once_with("fn-tp1-p2")
 
 

@@ -1,6 +1,6 @@
 """A replay test whose pod gets no node says so while it waits, and can be tried again."""
 
-from automation.functions.error_texts import NOT_MADE
+from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.state import TrialEnded
 from automation.functions.status import Reason, status_of
 from automation.functions.verdicts import Verdict
@@ -17,7 +17,7 @@ async def test_the_status_names_what_the_pod_waits_for_and_then_offers_another_t
     world.clock.forward(seconds=6)
     assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
 
-    ended = TrialEnded(id=world.recorded.trial.id, verdict=Verdict(failure=NOT_MADE + WHY))
+    ended = TrialEnded(id=world.recorded.trial.id, verdict=Verdict(failure=NOT_RUN_PREFIX + WHY))
     world.automation.apply(world.function, ended)
     assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --try"
     assert world.specify(image="registry.test/other:2", tries=True).status == "held"

@@ -7,13 +7,18 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.builds.unreported import finding
+from automation.builds.unreported import overdue_result
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
 from automation.functions.state import ImageScanned
 from automation.ports import BuildObjects
-from automation.source.image_layers import NOT_COMPILED, NOT_REPLACEABLE, NotReplaceable, Pushed
+from automation.source.image_layers import (
+    EXIT_COMPILE_ERROR,
+    EXIT_NOT_REPLACEABLE,
+    NotReplaceable,
+    PushedImage,
+)
 from components.settings.builds import BuildSettings
 from components.settings.scan import ScanSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
@@ -61,7 +66,7 @@ async def test_changed_code_always_reuses_the_built_image_by_a_job_that_is_watch
     assert container["args"][1:] == [FIRST, reply.fields["image_uri"]]
     failed = {"type": "Failed", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00+00:00"}
     unreported = BuildObjects({**world.cluster.the("Job"), "status": {"conditions": [failed]}}, ())
-    assert finding(unreported, NOW).function == world.function
+    assert overdue_result(unreported, NOW).function == world.function
     assert world.complete(reply, image_digest=OTHER_DIGEST).fields["revision"] == 2
     log = (await world.automation.builds.find(reply.fields["build_id"], preview=True)).logs_preview
     assert log == f"Reusing image {FIRST} with the new code; no build is needed\n", "its node had no log yet"
@@ -107,7 +112,7 @@ def test_an_image_with_new_vulnerabilities_is_built_once(deployed):
         world.complete(reply, image_digest=OTHER_DIGEST)
 
 
-@cases(({"reason": "registry_access"}, [SECOND]), ({"exit_code": NOT_REPLACEABLE}, [None, None, SECOND]))
+@cases(({"reason": "registry_access"}, [SECOND]), ({"exit_code": EXIT_NOT_REPLACEABLE}, [None, None, SECOND]))
 def test_a_failed_reuse_is_built_under_its_name_and_an_unfit_image_tried_once_a_day(failure, then, deployed):
     started = change(world := deployed())
     reply = world.fail_build(started, **failure)
@@ -129,7 +134,7 @@ def test_changed_go_is_compiled_with_the_compiler_that_the_build_has_kept(reuse,
     (keeper,) = world.cluster.the("Job")["spec"]["template"]["spec"]["initContainers"]
     started = world.specify(code={"parser.go": go + b"// changed\n"})
     assert world.container("Job")["args"][1:] == [FIRST, started.fields["image_uri"], keeper["args"][0]]
-    assert world.fail_build(started, exit_code=NOT_COMPILED).status == "build_failed"
+    assert world.fail_build(started, exit_code=EXIT_COMPILE_ERROR).status == "build_failed"
     assert "Job" not in world.cluster.kinds(), "a build would find the same error, later"
 
 
@@ -137,7 +142,7 @@ def test_a_service_that_may_push_rolls_changed_code_out_at_once_and_pushes_nothi
     def push(image, reused, context):
         pushed.append((image, reused, context.read(2)))
         world.destination.pushed[image] = OTHER_DIGEST
-        return Pushed(digest=OTHER_DIGEST, image_bytes=7)
+        return PushedImage(digest=OTHER_DIGEST, image_bytes=7)
 
     world, pushed = deployed("service"), []
     world.destination.push_code = push

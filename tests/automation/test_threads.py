@@ -16,7 +16,7 @@ import pytest
 from automation import long_messages
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.record import UnreadableRecord
-from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, ReplicaTurn
+from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, TaskLease
 from automation.threads import BoundedExecutor, FairSemaphore
 from state_storage.locks import birth
 from tests.automation.conftest import Clock
@@ -77,7 +77,7 @@ REFUSES = "from automation.errors import InvalidEvent; raise InvalidEvent('no', 
 
 async def test_long_input_runs_in_processes_by_length_which_tell_details_and_are_replaced():
     pids = [await long_messages.run(size, os.getpid) for size in (MIDDLING - 1, MIDDLING, LONG)]
-    assert (pids[0], len(set(pids)), long_messages.wait_for(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
+    assert (pids[0], len(set(pids)), long_messages.run_blocking(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
     with refused("no") as error:
         await long_messages.run(LONG, exec, REFUSES)
     with refused("exited; resend the message", DependencyUnavailable):
@@ -96,7 +96,7 @@ def test_work_may_fail_while_other_work_is_taken(monkeypatch):
             assert not failing.is_alive()
         return first if function is abs else Future()
 
-    monkeypatch.setattr(long_messages, "_started", lambda: SimpleNamespace(submit=submit))
+    monkeypatch.setattr(long_messages, "_start_pool", lambda: SimpleNamespace(submit=submit))
     first, process = Future(), long_messages._Process()
     process.submit(1, abs, -1)
     process.submit(2, len, "a")
@@ -134,7 +134,7 @@ async def test_a_periodic_task_goes_on_after_a_defect_and_tasks_that_wait_hold_u
 
     gate, second, rounds, loop = threading.Event(), asyncio.Event(), [], asyncio.get_running_loop()
     waiting = [PeriodicTask(f"slow {number}", lambda ended: gate.wait(20) and 0, 60) for number in range(40)]
-    (tasks := PeriodicTasks([*waiting, PeriodicTask("quick", quick, 0.001)])).begin()
+    (tasks := PeriodicTasks([*waiting, PeriodicTask("quick", quick, 0.001)])).start()
     try:
         await asyncio.wait_for(second.wait(), 10)
         assert await asyncio.wait_for(asyncio.to_thread(str, "ready"), 10) == "ready"
@@ -157,9 +157,9 @@ def test_an_error_with_one_object_of_a_round_is_logged_and_an_interruption_is_ra
 
 def test_another_replica_goes_on_for_one_that_is_silent():
     cursor, clock = MemoryScanCursor(), Clock()
-    one, other = (ReplicaTurn(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
+    one, other = (TaskLease(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
     for seconds, holder, waiting in ((0, one, other), (0, one, other), (1, other, one)):
         clock.forward(seconds=seconds)
-        assert holder.is_ours()
+        assert holder.try_acquire()
         clock.forward(seconds=39)
-        assert not waiting.is_ours()
+        assert not waiting.try_acquire()

@@ -6,7 +6,14 @@ from dataclasses import replace
 
 from automation.events import model
 from automation.events.model import EventMeta, FunctionId
-from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, PreparedBuild, Requested
+from automation.functions.state import (
+    Build,
+    BuildStatus,
+    Deployment,
+    EventInput,
+    FunctionState,
+    PreparedBuild,
+)
 
 FUNCTION = FunctionId("tp1", "parser1")
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -84,7 +91,7 @@ def content_hash(content):
 
 def ready(event, content="v1", superseded=()):
     """Return the event with the build that its code makes."""
-    return Requested(event=event, superseded=superseded, build=prepared(event, content))
+    return EventInput(event=event, superseded=superseded, build=prepared(event, content))
 
 
 def prepared(event, content="v1"):

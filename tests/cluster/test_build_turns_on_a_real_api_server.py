@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from automation.adapters.kubernetes import TURNS, KubernetesBuilds
-from automation.builds.queue import build_queue, suspended
+from automation.adapters.kubernetes import ADMISSIONS_CONFIG_MAP, KubernetesBuilds
+from automation.builds.queue import build_queue, suspended_job_names
 from automation.ports import Admissions, Reservation
-from automation.settings import AutomationSettings, Limits
+from automation.settings import AutomationSettings, BuildLimits
 from components.manifests import kaniko
 from tests.cluster.pods import build_objects
 from tests.cluster.server import Server
@@ -60,7 +60,7 @@ def test_reserved_slots_are_kept_and_an_older_replica_that_does_not_know_them_le
     version = builds.record_admissions(dataclasses.replace(now, jobs=frozenset({"a"}), reserved=reserved))
     assert builds.admissions() == Admissions(frozenset({"a"}), version, reserved)
 
-    path = f"/api/v1/namespaces/{guarded}/configmaps/{TURNS}"
+    path = f"/api/v1/namespaces/{guarded}/configmaps/{ADMISSIONS_CONFIG_MAP}"
     server.patch(path, {"metadata": {"resourceVersion": version}, "data": {"jobs": ""}})
     assert builds.admissions().reserved == reserved
     assert builds.record_admissions(Admissions(version=builds.admissions().version))
@@ -78,14 +78,17 @@ def test_a_suspended_job_waits_and_one_that_is_released_counts_as_running(
     }
     path = f"/apis/batch/v1/namespaces/{guarded}/jobs"
     name = server.call(path, waiting)["metadata"]["name"]
-    limits = Limits(running=1, third_party=0, waiting=0)
+    limits = BuildLimits(running=1, third_party=0, waiting=0)
 
     found = build_queue(builds.jobs(), limits)
     assert [(one.name, one.priority) for one in found.admissible()] == [(name, "high")]
-    assert suspended(builds.jobs()) == {name}
+    assert suspended_job_names(builds.jobs()) == {name}
 
     server.patch(f"{path}/{name}", {"spec": {"suspend": False}})
-    assert (suspended(builds.jobs()), build_queue(builds.jobs(), limits).running.total()) == (frozenset(), 1)
+    assert (suspended_job_names(builds.jobs()), build_queue(builds.jobs(), limits).running.total()) == (
+        frozenset(),
+        1,
+    )
     server.delete(f"{path}/{name}")
 
 
@@ -94,11 +97,11 @@ def test_a_build_without_a_node_is_found(builds: KubernetesBuilds, server: Serve
     made["spec"]["schedulerName"] = "of-the-test"
     path = f"/api/v1/namespaces/{guarded}/pods"
     server.call(path, made)
-    assert not builds.lacks_nodes()
+    assert not builds.has_unschedulable_build()
 
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     server.merge(f"{path}/build/status", {"status": {"conditions": [condition]}})
-    assert builds.lacks_nodes()
+    assert builds.has_unschedulable_build()
 
     server.delete(f"{path}/build?gracePeriodSeconds=0")
-    assert not builds.lacks_nodes()
+    assert not builds.has_unschedulable_build()

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from automation.adapters.kubernetes import KubernetesTaskTurns
+from automation.adapters.kubernetes import KubernetesTaskCursor
 from automation.app import Automation
 from automation.events.configuration import Configuration
 from automation.events.model import EventMeta, FunctionDeploy, FunctionId, ServiceDelete
-from automation.periodic_tasks import Place
+from automation.periodic_tasks import Position
 from automation.settings import AutomationSettings
 from components import naming
 from components.settings.drift import DriftSettings
@@ -114,16 +114,16 @@ async def test_changed_and_deleted_objects_are_found_and_put_back_by_kind(
 
 
 async def test_the_round_is_kept_by_the_cluster_for_all_replicas(settings: AutomationSettings) -> None:
-    ledger, other = KubernetesTaskTurns(settings), KubernetesTaskTurns(settings)
+    ledger, other = KubernetesTaskCursor(settings), KubernetesTaskCursor(settings)
     now = datetime.datetime.now(datetime.UTC)
     try:
-        first, second = await asyncio.to_thread(ledger.place), await asyncio.to_thread(other.place)
-        assert await asyncio.to_thread(ledger.move, dataclasses.replace(first, last="fn-a", at=now))
-        assert not await asyncio.to_thread(other.move, dataclasses.replace(second, last="fn-b", at=now))
+        first, second = await asyncio.to_thread(ledger.position), await asyncio.to_thread(other.position)
+        assert await asyncio.to_thread(ledger.advance, dataclasses.replace(first, last="fn-a", at=now))
+        assert not await asyncio.to_thread(other.advance, dataclasses.replace(second, last="fn-b", at=now))
 
-        found = await asyncio.to_thread(other.place)
-        assert dataclasses.replace(found, version="") == Place(last="fn-a", at=now)
-        assert await asyncio.to_thread(other.move, dataclasses.replace(found, last="fn-b"))
+        found = await asyncio.to_thread(other.position)
+        assert dataclasses.replace(found, version="") == Position(last="fn-a", at=now)
+        assert await asyncio.to_thread(other.advance, dataclasses.replace(found, last="fn-b"))
     finally:
         ledger.close()
         other.close()

@@ -17,7 +17,7 @@ import pytest_asyncio
 
 from automation.adapters.kubernetes import KubernetesBuilds
 from automation.app import Automation
-from automation.builds.unreported import finding
+from automation.builds.unreported import overdue_result
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import (
     BuildComplete,
@@ -157,13 +157,13 @@ async def test_builds_are_found_on_the_cluster_with_the_services_own_rights(
         builds = await asyncio.to_thread(observer.builds)
         late = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
         assert [build.job["metadata"]["name"] for build in builds] == [started.fields["job_name"]]
-        assert finding(BuildObjects(builds[0].job, ()), late) is None
+        assert overdue_result(BuildObjects(builds[0].job, ()), late) is None
         failed = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too late"}
         told = BuildObjects({**builds[0].job, "status": {"conditions": [failed]}}, ())
-        found = finding(told, late)
+        found = overdue_result(told, late)
         assert found is None, "it ended this moment"
         failed["lastTransitionTime"] = started_at(builds[0].job)
-        found = finding(told, late)
+        found = overdue_result(told, late)
         assert found is not None
         assert found.function == FUNCTION
         assert found.build.image_uri == started.fields["image_uri"]
@@ -237,7 +237,7 @@ async def test_a_functions_whole_life(automation: Automation, cluster: Cluster, 
 
     await set_public(41, Public())
     ready = RolloutObserved(number=2, ready=True, revision="second")
-    await asyncio.to_thread(automation.apply, FUNCTION, ready)
+    await asyncio.to_thread(automation.process_observation, FUNCTION, ready)
     assert len(cluster.of_function("domainmappings")) == 1
     await set_public(42, None)
     assert (cluster.of_function("domainmappings"), cluster.image()) == ([], built)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from automation.functions.pods import has_silent_pod, job_end
+from automation.functions.pods import has_unreachable_pod, job_end
 from components.manifests import job_run
 from components.manifests.function import FunctionArgs
 from tests.cluster.server import Server, eventually
@@ -59,5 +59,5 @@ def test_a_run_has_ended_whose_pod_nobody_can_end(namespace: tuple[Server, str])
     server.delete(f"{pods}/{pod['metadata']['name']}")  # as Kubernetes does after five minutes
 
     assert eventually(lambda: job_end(server.call(f"{jobs}/run")))["reason"] == "BackoffLimitExceeded"
-    assert has_silent_pod(server.call(f"{jobs}/run"))
+    assert has_unreachable_pod(server.call(f"{jobs}/run"))
     assert server.call(pods)["items"], "nobody has ended it"

@@ -122,8 +122,10 @@ def test_variables_of_the_consumer_are_those_that_its_program_reads():
     assert (settings.letters.server.url, settings.letters.exchange) == (RABBITMQ, "knative-lambda-dlq")
     assert (route.queue, {settings.exchange, route.reply_exchange}) == ("lambda-events-dev", {"cloud-events"})
     assert (routes.service_url, routes.service_types) == (SERVICE, set(EVENT_TYPES))
-    assert routes.of(start)[1].url == "http://lambda-a-b.knative-lambda-dev.svc.cluster.local"
-    assert [each.url for each in routes.of({"type": "order.paid"})] == [f"{SERVICE}:8082/foreign-events"]
+    assert routes.destinations(start)[1].url == "http://lambda-a-b.knative-lambda-dev.svc.cluster.local"
+    assert [each.url for each in routes.destinations({"type": "order.paid"})] == [
+        f"{SERVICE}:8082/foreign-events"
+    ]
     assert settings.http.shutdown_grace_seconds < pod["terminationGracePeriodSeconds"]
     that(told(having("subscriberUri", **AMQP), "consumer")).has(f"""
         SUBSCRIBER_URL: http://elsewhere.test/

@@ -4,13 +4,13 @@ import pytest
 
 from automation import schemas
 from automation.errors import InvalidEvent
-from automation.events.parser import SERVED
+from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import TYPES
 from console.event_form import Form, call_data, fields_of
 from service import strict_json
 
 NEWER = "io.knative.lambda."
-ALL = [(name, version) for name in SERVED for version in TYPES[name].versions]
+ALL = [(name, version) for name in ACCEPTED_TYPES for version in TYPES[name].versions]
 DEPLOY = f"{NEWER}command.function.deploy"
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from automation.functions.texts import intention
+from automation.functions.texts import describe_intent
 from console.plan_texts import numbered
 
 
@@ -42,5 +42,5 @@ def test_lines_have_the_numbers_of_the_file_that_they_are_in():
     ],
 )
 def test_plans_are_named_by_the_result_that_somebody_wants(kind, plan, wish):
-    assert intention(kind, plan, "a/b") == wish
-    assert f"{intention(kind, plan)} " in wish
+    assert describe_intent(kind, plan, "a/b") == wish
+    assert f"{describe_intent(kind, plan)} " in wish

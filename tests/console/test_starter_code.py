@@ -2,7 +2,7 @@
 
 import pytest
 
-from automation.source.code import held
+from automation.source.code import in_memory
 from automation.source.languages import detect
 from console.starter_code import LANGUAGES, TEMPLATES, starter
 from kn_lambda.flags import FLAGS
@@ -20,7 +20,7 @@ from kn_lambda.flags import FLAGS
 def test_a_build_finds_the_handler_or_the_application(template, language):
     chosen = starter(template, language)
 
-    found = detect(held({name: text.encode() for name, text in chosen.files.items()}))
+    found = detect(in_memory({name: text.encode() for name, text in chosen.files.items()}))
 
     assert (found.entry, bool(found.application)) == (chosen.language.file, template == "http")
 

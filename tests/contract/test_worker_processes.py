@@ -45,7 +45,7 @@ def test_a_stack_that_moves_just_before_it_is_locked_is_not_destroyed(engine, st
     """The first look, which spares a CLI, sees the expected version; the one under the lock does not."""
     old = engine.up(stack, programs.two).version
     engine.up(stack, programs.two_changed)
-    monkeypatch.setattr(cli, "check", lambda *_: None)
+    monkeypatch.setattr(cli, "check_version", lambda *_: None)
 
     with pytest.raises(StackMoved):
         engine.destroy(stack, expect=old)

@@ -3,7 +3,7 @@
 import re
 
 from automation.events import scan_policy
-from automation.functions.state import GIVEN_UP
+from automation.functions.state import ABORTED_STATUSES
 from automation.source.languages import LANGUAGES
 from components.settings.builds import EXECUTOR_IMAGE
 from monitor.failures import Reason
@@ -27,7 +27,13 @@ def test_the_table_of_runtimes_names_those_that_are_built():
 def test_the_table_of_failures_has_every_reason():
     said = {name for row in cells("| `reason` | Meaning") for name in re.findall(r"`(\w+)`", row[0])}
 
-    assert said == {*Reason, scan_policy.VULNERABILITIES, scan_policy.NOT_SCANNED, *GIVEN_UP, "deleted"}
+    assert said == {
+        *Reason,
+        scan_policy.VULNERABILITIES,
+        scan_policy.NOT_SCANNED,
+        *ABORTED_STATUSES,
+        "deleted",
+    }
 
 
 def test_the_executor_that_is_verified_is_the_one_that_runs():

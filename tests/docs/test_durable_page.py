@@ -16,14 +16,14 @@ def test_the_limits_are_those_that_hold():
 
     for limit in (
         f"{days} days",
-        f"{operations.MOST_OPERATIONS:,} operations, {operations.MOST_BYTES // mebibyte} MB of stored data",
+        f"{operations.MAX_OPERATIONS:,} operations, {operations.MAX_RUN_BYTES // mebibyte} MB of stored data",
         f"a result of {operations.MAX_RESULT_BYTES // mebibyte} MB",
         f"a result of {operations.MAX_PAYLOAD_BYTES // mebibyte} MB",
-        f"{journal.MOST:,} unfinished runs",
+        f"{journal.MAX_OPEN_RUNS:,} unfinished runs",
         f"{Durable.retention_days} days, or for `retentionDays`",
     ):
         assert limit in said
-    assert operations.MOST_FAILURES == 5
+    assert operations.MAX_FAILURES == 5
     assert "after five such invocations in a row" in PAGE
 
 

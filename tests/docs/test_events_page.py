@@ -8,8 +8,14 @@ import jsonschema
 import pytest
 
 from automation import errors, schemas
-from automation.events.model import ForeignEvent, Reply
-from automation.events.parser import NOT_SERVED, SERVED, foreign, is_foreign, parse
+from automation.events.model import CustomEvent, Reply
+from automation.events.parser import (
+    ACCEPTED_TYPES,
+    UNACCEPTED_TYPES,
+    is_custom_type,
+    parse,
+    parse_custom_event,
+)
 from automation.events.types import TYPES
 from automation.functions import state_machine
 from automation.settings import AutomationSettings
@@ -55,7 +61,7 @@ def accepted(headers, body):
     """Take a message as the service does; raises InvalidEvent."""
     received = decode(headers, body)
     trail = begin(dict(headers))
-    read = foreign if is_foreign(received.attributes["type"]) else parse
+    read = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     return read(
         received.attributes, received.data, correlation_id=trail.correlation_id, traceparent=trail.traceparent
     )
@@ -66,14 +72,14 @@ SENT = section(EVENTS, "## Events that the platform emits").partition("\n### ")[
 
 
 def test_the_table_of_taken_types_names_exactly_those_that_are_taken():
-    assert first_cells(TAKEN) == set(SERVED)
+    assert first_cells(TAKEN) == set(ACCEPTED_TYPES)
 
 
 def test_types_that_are_refused_are_sent_by_the_platform_or_said_not_to_be():
     neither = first_cells(section(EVENTS, "## Reserved event types"))
 
     assert first_cells(SENT) & neither == set()
-    assert (first_cells(SENT) | neither) - set(SERVED) == NOT_SERVED
+    assert (first_cells(SENT) | neither) - set(ACCEPTED_TYPES) == UNACCEPTED_TYPES
 
 
 def test_the_page_says_which_types_the_broker_does_not_bring_to_the_service():
@@ -81,7 +87,7 @@ def test_the_page_says_which_types_the_broker_does_not_bring_to_the_service():
 
     (paragraph,) = [text for text in TAKEN.split("\n\n") if text.startswith("The Broker delivers")]
 
-    assert named(paragraph) == set(SERVED) - set(EVENT_TYPES)
+    assert named(paragraph) == set(ACCEPTED_TYPES) - set(EVENT_TYPES)
 
 
 DATA_EXAMPLES = [
@@ -113,7 +119,7 @@ def test_examples_exist_for_both_modes():
 def test_every_curl_example_is_an_event_that_the_service_takes(curl):
     assert curl.url in ("$SERVICE", "$BROKER")
     event = accepted(*curl.message())
-    assert event.meta.type in SERVED or isinstance(event, ForeignEvent)
+    assert event.meta.type in ACCEPTED_TYPES or isinstance(event, CustomEvent)
 
 
 @pytest.mark.parametrize("curl", [curl for curl in curls() if curl.url == "$FUNCTION"])

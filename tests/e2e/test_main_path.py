@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from automation.adapters.kubernetes import KubernetesBuilds
-from automation.builds.unreported import finding
+from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
 from emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.client import JOBS, SERVICES, selector
@@ -81,7 +81,7 @@ async def test_a_builds_end_can_be_told_from_outside_should_its_monitor_not_have
     with contextlib.closing(KubernetesBuilds(settings)) as observer:
         builds = await asyncio.to_thread(observer.builds)
         tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
-        findings = [finding(build, tomorrow) for build in builds]
+        findings = [overdue_result(build, tomorrow) for build in builds]
         found = next(one for one in findings if one and one.function.parser_id == function.id)
         log = await asyncio.to_thread(observer.log, found.pod)
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from automation.background.image_scanner import reports
+from automation.background.image_scanner import parse_reports
 from components.manifests import rescan, scan
 from components.manifests.containers import plain_values
 from components.settings.scan import ScanSettings
@@ -84,7 +84,7 @@ def test_trivys_reports_of_images_that_run_are_told_apart_and_hold_what_the_poli
     )
     (container,) = rescan.job(args)["spec"]["template"]["spec"]["containers"]
 
-    found = reports(run(container, tmp_path).stdout)
+    found = parse_reports(run(container, tmp_path).stdout)
 
     assert [one.id for one in found[old].findings] == ["CVE-2026-0001"]
     assert (found[new].status, found[new].findings) == ("complete", ())

@@ -102,7 +102,7 @@ class Sink:
     def post(self, headers=LETTER, body=BODY):
         return self.client.post("/", headers=headers, content=body)
 
-    def keep(self, body=BODY, **attributes):
+    def store(self, body=BODY, **attributes):
         """Have a letter kept; attributes in place of LETTER's."""
         changed = {f"ce-{name}": value for name, value in attributes.items()}
         assert self.post({**LETTER, **changed}, body).status_code == 202

@@ -40,12 +40,12 @@ def test_client_with_a_certificate_of_the_authority_gets_in(strict, tmp_path):
 
 
 def test_client_with_a_password_alone_is_refused(strict, tmp_path):
-    with pytest.raises(rabbitmq.FAILURES):
+    with pytest.raises(rabbitmq.AMQP_ERRORS):
         asyncio.run(tried(login(strict, tmp_path)))
 
 
 def test_client_with_a_certificate_of_another_authority_is_refused(strict, tmp_path):
     authority.issue(tmp_path)
 
-    with pytest.raises(rabbitmq.FAILURES):
+    with pytest.raises(rabbitmq.AMQP_ERRORS):
         asyncio.run(tried(login(strict, tmp_path, tmp_path)))

@@ -11,7 +11,7 @@ from aio_pika.exceptions import AMQPError
 from automation import consumer as dispatcher
 from automation.consumer import Dispatcher
 from automation.dead_letters import rabbitmq
-from automation.dead_letters.rabbitmq import RabbitmqLetters
+from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore
 from service.consumer.__main__ import Metrics
 from service.consumer.settings import read
 from tests.rabbitmq.conftest import ARGS, Operator, eventually
@@ -386,7 +386,7 @@ async def test_a_channel_that_rabbitmq_closes_is_opened_again(
     monkeypatch.setattr(dispatcher, "open_channel", open_channel)
     settings = read(variables | consume.keywords)
     courier = Dispatcher(
-        settings.letters.server, RabbitmqLetters(settings.letters), settings.route, Metrics()
+        settings.letters.server, RabbitmqDeadLetterStore(settings.letters), settings.route, Metrics()
     )
     running = asyncio.create_task(courier.run(grace_seconds=5))
     await asyncio.to_thread(eventually, lambda: courier.consuming)
@@ -396,7 +396,7 @@ async def test_a_channel_that_rabbitmq_closes_is_opened_again(
     await asyncio.to_thread(publish, "after")
 
     await asyncio.to_thread(eventually, lambda: subscriber.seen)
-    courier.end()
+    courier.stop()
     await running
     assert len(opened) == 2
 

@@ -16,7 +16,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 import pytest
 
 from automation.calls import messages
-from automation.events.model import EventMeta, FunctionId, Invocation, text_of
+from automation.events.model import EventMeta, FunctionId, Invocation, to_json_text
 from automation.events.parser import parse
 from emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes
@@ -73,8 +73,8 @@ def call_for_run(function, kind="order.paid", subject=None):
     """Call the handler for a run that an event has begun, as the service does."""
     meta = EventMeta(id="e 1", source="shop/näh", type=kind, subject=subject, correlation_id="c-1")
     ids = {"function": FunctionId("acme", "p1"), "invocation_id": "i-1", "correlation_id": "c-1"}
-    call = Invocation(meta=meta, waits=True, payload=text_of(RUN), **ids)
-    return deliver(function, messages.start(call, subject=subject))
+    call = Invocation(meta=meta, waits=True, payload=to_json_text(RUN), **ids)
+    return deliver(function, messages.start_event(call, subject=subject))
 
 
 def test_requests_of_the_web_are_refused_and_a_direct_call_is_told_the_way(function):

@@ -139,7 +139,9 @@ def test_a_call_by_way_of_service_and_broker_arrives_as_it_was_sent(actions):
 
     def call(do, **said):
         data = {"invocationId": "i-1", "payload": {"do": do, "value": [1]}, **said}
-        return deliver(actions, messages.start(parse(sent, data, correlation_id="c-1", traceparent=None)))
+        return deliver(
+            actions, messages.start_event(parse(sent, data, correlation_id="c-1", traceparent=None))
+        )
 
     echo, seen = call("echo"), call("attributes").result
     late = call("echo", metadata={"deadlineAt": "2020-01-01T00:00:00+01:00"})

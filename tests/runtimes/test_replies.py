@@ -11,8 +11,8 @@ import jsonschema
 import pytest
 
 from automation import schemas
-from automation.dead_letters.letters import receive
-from automation.dead_letters.local_folder import refused_event
+from automation.dead_letters.letters import parse_dead_letter
+from automation.dead_letters.local_folder import extract_rejected_event
 from components.manifests.dead_letters import refused_trigger
 from emulator.eventing.messages import decode
 from emulator.eventing.statuses import compile_filter
@@ -177,7 +177,7 @@ HEAD = JSON | {f"ce-{name}": value for name, value in SENT.items()}
 def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it(telling, body, status):
     reply = telling.request("POST", "/", body, HEAD)
     event = SENT | {"datacontenttype": "application/json", "data_base64": base64.b64encode(body).decode()}
-    letter = refused_event(receive(reply.headers.items(), reply.body), host="sink")
+    letter = extract_rejected_event(parse_dead_letter(reply.headers.items(), reply.body), host="sink")
     (answer,) = decode(reply.headers, reply.body)
     assert (reply.status, answer.attributes["type"]) == (status, ERROR), "others hear of it as ever"
     assert compile_filter(refused_trigger("b", "n")["spec"])(answer.attributes), "it reaches the sink"

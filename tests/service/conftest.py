@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from automation.calls.calls import ProcessEnds
+from automation.calls.calls import ProcessExits
 from automation.events.model import Reply
 from kn_lambda.main import main
 from service import logs
@@ -35,7 +35,7 @@ class Recorder:
         self.stats = SimpleNamespace(queue_depth=3, active=2, workers=8, limit=100)
         self.gate = asyncio.Event()
         self.gate.set()
-        self.ends = ProcessEnds(lambda function: ())
+        self.ends = ProcessExits(lambda function: ())
         self.finished = 0
         self.closed_with = []
 

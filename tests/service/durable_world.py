@@ -5,7 +5,7 @@ import contextlib
 import json
 
 from automation.calls.messages import FunctionResponse
-from automation.durable.operations import Refused
+from automation.durable.operations import RequestRejected
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from tests.service.messages import NEWER, structured
@@ -39,7 +39,7 @@ class Refunds:
         run, token = given["DurableExecutionArn"].rpartition("/")[2], given["CheckpointToken"]
         known = {each["Id"]: each for each in given["InitialExecutionState"]["Operations"]}
         updates, returned = self._go_on(known)
-        with contextlib.suppress(Refused):  # it was cancelled meanwhile
+        with contextlib.suppress(RequestRejected):  # it was cancelled meanwhile
             self._world.automation.durable_functions.executions.checkpoint(run, token, updates)
         return FunctionResponse(status=200, headers={}, body=json.dumps({"result": returned}).encode())
 

@@ -10,12 +10,12 @@ import time
 from dataclasses import replace
 
 from automation.calls.messages import FunctionResponse
-from automation.calls.statistics import Day, History, Hours
-from automation.calls.subscribers import Said
+from automation.calls.statistics import DailyCounts, History, HourlyCounts
+from automation.calls.subscribers import Subscription
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.types import NEWER
 from automation.functions.state import RolloutObserved
-from automation.runs.record import FAILED, Cause, Entry
+from automation.runs.record import FAILED, Entry, TriggeringEvent
 from tests.automation.fakes import BEGAN, KNATIVE
 from tests.service.rest_world import RestWorld
 
@@ -23,9 +23,11 @@ PAGE = "/console/functions/shop/prices"
 PRICES = FunctionId("shop", "prices")
 OTHERS = ("billing/invoices", "Ben"), ("crm/greeting", "Ada"), ("media/captions", "Mia")
 SUBSCRIBERS = {
-    FunctionId("shop", "checkout"): Said(answers='{"types": ["order.created"]}'),
-    PRICES: Said('[{"type": ["order.created", "rate.changed"]}]', '{"types": ["price.set", "audit"]}'),
-    FunctionId("shop", "labels"): Said('[{"type": "price.*"}]'),
+    FunctionId("shop", "checkout"): Subscription(answers='{"types": ["order.created"]}'),
+    PRICES: Subscription(
+        '[{"type": ["order.created", "rate.changed"]}]', '{"types": ["price.set", "audit"]}'
+    ),
+    FunctionId("shop", "labels"): Subscription('[{"type": "price.*"}]'),
 }
 WORKS = """def handler(event):
     return {"total": total(event)}
@@ -60,9 +62,9 @@ class Counted:
         functions = {}
         for place, name in enumerate(("billing-invoices", "crm-greeting", "media-captions", "shop-prices")):
             wave = [round((50 + 45 * math.sin((hour - 4) / 3.8)) * 10**place) for hour in range(24)]
-            functions[f"lambda-{name}"] = Hours(calls=wave)
+            functions[f"lambda-{name}"] = HourlyCounts(calls=wave)
         functions["lambda-shop-prices"].errors[-1] = 3
-        return Day(functions=functions)
+        return DailyCounts(functions=functions)
 
     def close(self):
         pass
@@ -82,7 +84,7 @@ class ShopWorld(RestWorld):
         await self.send(self.build_complete(started, image_digest=digest))
         number = self.describe(function)["revision"]
         seen = RolloutObserved(number=number, ready=True, revision=f"{KNATIVE}{number}")
-        assert self.automation.apply(function, seen)
+        assert self.automation.process_observation(function, seen)
         self.clock.now = datetime.datetime.now(datetime.UTC)
 
     def fail_call(
@@ -91,7 +93,7 @@ class ShopWorld(RestWorld):
         """Record a failed call with the error of FAILS, as its log tells of it; return its run's id."""
         at = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes_ago)
         subject = fields.pop("subject", f"order {order}")
-        cause = Cause(id=f"e-{order}", source="shop", type="order.created", subject=subject)
+        cause = TriggeringEvent(id=f"e-{order}", source="shop", type="order.created", subject=subject)
         printed = int(at.timestamp() * 10**9), f"order {order}: 1 item"
         entry = Entry(
             kind=FAILED,

@@ -7,7 +7,7 @@ from cloudevents.core.bindings import http
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from automation.events.parser import NOT_SERVED, SERVED
+from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES
 from service.app import create_app
 from tests.service.clients import ask, settings_of_app
 from tests.service.conftest import Recorder
@@ -23,13 +23,13 @@ AS_STRUCTURED = [(b"content-type", STRUCTURED.encode())]
 
 
 names = st.text() | st.sampled_from([*FIELDS, *ATTRIBUTES, "data", "data_base64"])
-leaves = st.integers() | st.floats() | st.text() | st.sampled_from(["acme", "1.0", *SERVED])
+leaves = st.integers() | st.floats() | st.text() | st.sampled_from(["acme", "1.0", *ACCEPTED_TYPES])
 anything = st.recursive(
     st.none() | st.booleans() | leaves,
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(names, inner, max_size=3),
     max_leaves=10,
 )
-types = st.sampled_from([*SERVED, *sorted(NOT_SERVED)]).map(str.encode)
+types = st.sampled_from([*ACCEPTED_TYPES, *sorted(UNACCEPTED_TYPES)]).map(str.encode)
 values = st.sampled_from(VALUES) | types | st.binary(max_size=40)
 headers = st.tuples(st.sampled_from(HEADERS).map(str.encode), values)
 bodies = st.binary(max_size=200) | anything.map(lambda value: json.dumps(value).encode())
@@ -60,7 +60,7 @@ async def test_any_headers_and_bodies_are_answered(app, headers, chunks):
     await check(app, headers, chunks)
 
 
-@given(st.sampled_from(SERVED), anything, st.lists(headers, max_size=3), names)
+@given(st.sampled_from(ACCEPTED_TYPES), anything, st.lists(headers, max_size=3), names)
 async def test_any_data_and_attributes_of_a_served_type_are_answered(app, type, value, more, name):
     await check(app, [*VALID, (b"ce-type", type.encode()), *more], [json.dumps(value).encode()])
     await check(app, AS_STRUCTURED, [json.dumps(event(type) | {name: value}).encode()])

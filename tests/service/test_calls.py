@@ -9,10 +9,10 @@ import pytest
 
 from automation import app
 from automation.calls.messages import FunctionResponse
-from automation.calls.subscribers import Said
+from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.events.model import FunctionId
-from automation.outbox.outbox import EventRefused
+from automation.outbox.outbox import EventRejected
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from tests.automation.tables import cases
@@ -32,7 +32,9 @@ RUN = "/2025-12-01/durable-executions/x"
 def world(make):
     """A world where tp1/mail takes invoices."""
     world = make()
-    world.automation.subscribers.replace({FunctionId("tp1", "mail"): Said('[{"type": "invoice.made"}]')})
+    world.automation.subscribers.replace(
+        {FunctionId("tp1", "mail"): Subscription('[{"type": "invoice.made"}]')}
+    )
     world.give("", *LINES.values())
     return world
 
@@ -60,7 +62,7 @@ async def test_events_of_the_broker_start_their_subscribers(world, logged):
         assert "connection" not in response.headers
     assert [line["level"] for line in logged("request completed")] == ["info", "info", "info", "debug"]
 
-    world.starts.error = EventRefused("400")
+    world.starts.error = EventRejected("400")
     assert (await broker.tell(binary(**INVOICE), FOREIGN)).status_code >= 400
 
 
@@ -130,7 +132,7 @@ async def test_events_of_an_answer_start_their_subscribers(world):
 
 
 async def test_a_slow_broker_holds_up_no_answer(world, monkeypatch):
-    monkeypatch.setattr(app, "LONGEST_START_SECONDS", 0.01)
+    monkeypatch.setattr(app, "MAX_PUBLISH_WAIT_SECONDS", 0.01)
     answered, send = threading.Event(), world.starts.send
     world.starts.send = lambda event: (answered.wait(10), send(event))
     await world.deploy()

@@ -21,12 +21,12 @@ CHUNKED = b"POST / HTTP/1.1\r\nhost: s\r\ntransfer-encoding: chunked\r\n\r\n1\r\
 
 
 class Server:
-    """Answers with a request's headers and length; at `/wait` once `go_on` is set."""
+    """Answers with a request's headers and length; at `/wait` once `resume` is set."""
 
     def __init__(self):
         self.config = uvicorn.Config(self.answer, interface="asgi3", log_config=None, timeout_keep_alive=60)
         self.state, self.go_on, self.waiting, self.closing = ServerState(), asyncio.Event(), False, []
-        self.open = self.state.connections
+        self.open_runs = self.state.connections
 
     async def answer(self, scope, receive, send):
         request = Request(scope, receive)
@@ -63,9 +63,9 @@ async def server():
     yield server
     for each in server.closing:
         each.close()
-    for each in list(server.open):
+    for each in list(server.open_runs):
         each.transport.abort()
-    await eventually(lambda: not server.open)
+    await eventually(lambda: not server.open_runs)
     await asyncio.sleep(0)
 
 

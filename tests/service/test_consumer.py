@@ -18,7 +18,7 @@ LEAST = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.
 
 async def test_an_event_is_in_rabbitmq_before_its_sender_is_answered(monkeypatch):
     take = AsyncMock(side_effect=[None, DependencyUnavailable("RabbitMQ did not take it")])
-    monkeypatch.setattr(consumer.Ingress, "take", take)
+    monkeypatch.setattr(consumer.Ingress, "publish", take)
     client = Client(consumer.create_app(read(LEAST)))
 
     assert [(await client.tell(binary())).status_code for _ in range(2)] == [202, 503]

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from automation.dead_letters.letters import LettersFull, QueueInUse
-from automation.dead_letters.local_folder import FolderLetters
-from automation.dead_letters.replays import Report
+from automation.dead_letters.letters import DeadLetterQueueFull, QueueInUse
+from automation.dead_letters.local_folder import FolderDeadLetterStore
+from automation.dead_letters.replays import ReplayReport
 from automation.errors import DependencyUnavailable
 from service.dead_letters import app
 from service.dead_letters.app import PASSES, Metrics
@@ -112,8 +112,8 @@ async def test_letters_that_one_may_not_send_stay_and_are_named(path, fields, he
 @cases(("10", 202, 4), ("0", 503, 1))
 async def test_a_letter_waits_for_room_for_some_seconds(seconds, status, tries, tmp_path, monkeypatch):
     monkeypatch.setattr(app, "FIRST_WAIT_SECONDS", 0.001)
-    put = AsyncMock(side_effect=[LettersFull("full")] * 3 + [None])
-    monkeypatch.setattr(FolderLetters, "put", put)
+    put = AsyncMock(side_effect=[DeadLetterQueueFull("full")] * 3 + [None])
+    monkeypatch.setattr(FolderDeadLetterStore, "put", put)
     async with keeping(tmp_path / "letters", tmp_path, PATIENCE_SECONDS=seconds) as program:
         answer = await Client(program.app).tell(LETTER, ce_time="2026-01-01T00:00:00Z")
         metrics = await Client(program.app).scrape()
@@ -124,7 +124,12 @@ async def test_a_letter_waits_for_room_for_some_seconds(seconds, status, tries, 
 
 async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome():
     failures = [DependencyUnavailable("RabbitMQ is away"), ZeroDivisionError(), QueueInUse("another replays")]
-    passes = [*failures, Report([{}], []), Report([], [], stopped="events pile up"), asyncio.CancelledError]
+    passes = [
+        *failures,
+        ReplayReport([{}], []),
+        ReplayReport([], [], stopped="events pile up"),
+        asyncio.CancelledError,
+    ]
     metrics = Metrics()
 
     with pytest.raises(asyncio.CancelledError):
@@ -150,6 +155,6 @@ def test_letters_are_in_rabbitmq_or_in_a_folder_and_missing_settings_are_all_rep
 
 async def test_depths_are_unknown_while_the_queue_does_not_answer(client, monkeypatch):
     monkeypatch.setattr(app, "DEPTH_SECONDS", 0)
-    monkeypatch.setattr(FolderLetters, "depth", lambda self: asyncio.Event().wait())
+    monkeypatch.setattr(FolderDeadLetterStore, "depth", lambda self: asyncio.Event().wait())
 
     assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= await client.scrape()

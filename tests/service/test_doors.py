@@ -9,9 +9,9 @@ from itertools import product
 
 import pytest
 
-from automation.calls.subscribers import Said
+from automation.calls.subscribers import Subscription
 from automation.events.model import FunctionId
-from automation.events.parser import SERVED
+from automation.events.parser import ACCEPTED_TYPES
 from components.event_paths import EVENT_PATHS
 from service import doors
 from service.routing import Endpoint, UnlistedDoor, routes
@@ -298,7 +298,9 @@ ORDER = {"type": "order.cancelled", "data": None, "source": "shop", "thirdpartyi
 @cases(False, True)
 async def test_only_the_broker_starts_functions_unsigned(taken, world):
     if taken:
-        world.automation.subscribers.put(FunctionId("shop", "refund"), Said('[{"type": "order.cancelled"}]'))
+        world.automation.subscribers.put(
+            FunctionId("shop", "refund"), Subscription('[{"type": "order.cancelled"}]')
+        )
     for port, address, status in [
         (8082, "/foreign-events", 202),
         (8080, "/foreign-events", 404),  # the Broker delivers again: pods of an earlier version had it here
@@ -360,7 +362,7 @@ ANY_DATA = {
 @cases(structured, binary, alone_in_a_batch)
 async def test_events_want_the_right_for_what_they_do(mode, world):
     let_in = {}
-    for kind, plan, who in product((*SERVED, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
+    for kind, plan, who in product((*ACCEPTED_TYPES, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
         data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
         sent = mode(**event(kind, data, subject="none/such", planid=plan))
         headers = sent["headers"] | bearer(who)
@@ -371,12 +373,12 @@ async def test_events_want_the_right_for_what_they_do(mode, world):
     assert with_plan == PLANNED
     for (kind, planned), who in let_in.items():
         assert planned or who == ({"operator", "deployer"} if kind in OPERATING else {"deployer"}), kind
-    assert len(let_in) == 2 * (len(SERVED) + 1), "who may deploy may send all of them"
+    assert len(let_in) == 2 * (len(ACCEPTED_TYPES) + 1), "who may deploy may send all of them"
 
 
 async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_replay(signing, program):
     world, kind = signing(refused_events_url=program.url, broker_port=8082), f"{NEWER}command.function.deploy"
-    world.automation.subscribers.put(FunctionId("acme", "spy"), Said(on=json.dumps([{"type": kind}])))
+    world.automation.subscribers.put(FunctionId("acme", "spy"), Subscription(on=json.dumps([{"type": kind}])))
     spec = {"source": {"type": "inline", "inline": {"code": "x"}}, "runtime": {"language": "python"}}
     for port, address, who, changes, status in [
         (8082, "/foreign-events", "", {"holdsevents": "true"}, 400),

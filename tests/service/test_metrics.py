@@ -7,10 +7,10 @@ from types import SimpleNamespace
 import pytest
 from prometheus_client import generate_latest
 
-from automation.durable.runs import Numbers
+from automation.durable.runs import DurableMetrics
 from automation.errors import Saturated
 from automation.events.model import FunctionId, Reply
-from automation.events.parser import FAILURE_REASONS, SERVED
+from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS
 from automation.outbox.outbox import OutboxStats
 from service import VERSION, collectors
 from service.collectors import FailingEvents, Kind, Scraped
@@ -117,7 +117,7 @@ async def test_events_are_counted(client, automation, events, lines):
 async def test_series_that_alerts_need_exist_before_the_first_event_in_each_format(accept, client):
     series = ['errors_total{error_type="rate_limit_exceeded"}']
     series += [f'build_failures_total{{reason="{reason}"}}' for reason in (*FAILURE_REASONS, "other")]
-    for type, outcome in product(SERVED, ("success", "refused", "limited", "failed")):
+    for type, outcome in product(ACCEPTED_TYPES, ("success", "refused", "limited", "failed")):
         series.append(f'knative_lambda_events_total{{event_type="{type}",outcome="{outcome}"}}')
     lines = {"async_job_queue_depth 3.0", "async_jobs_active 2.0", "knative_lambda_queue_limit 100.0"}
     lines |= {f'knative_lambda_build_info{{version="{VERSION}"}} 1.0', *(f"{one} 0.0" for one in series)}
@@ -183,7 +183,7 @@ def test_senders_and_functions_in_trouble_cannot_make_series_without_end(client)
 
 SENT = OutboxStats({("lifecycle", "sent"): 3}, 0, None)
 WAITING = OutboxStats({}, 2, NOW - datetime.timedelta(seconds=90))
-RUNS = Numbers({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
+RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
 
 
 @cases(

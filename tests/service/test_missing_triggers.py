@@ -3,10 +3,10 @@
 import pytest
 
 from automation.background.drift import Action
-from automation.calls.subscribers import Said
+from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.reconciler import Reconciler
-from automation.rollout_watcher import KNOWN_SECONDS, FunctionTriggers
+from automation.rollout_watcher import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from components import naming
 from service.app import create_app
 from state_storage.system import System
@@ -36,7 +36,7 @@ def use_triggers(world, changed):
 async def test_a_custom_event_is_rejected_until_the_platforms_trigger_is_ready(make, trigger, why):
     world, changed = make(), {naming.FOREIGN_EVENTS_TRIGGER: trigger}
     use_triggers(world, changed)
-    world.automation.subscribers.replace({world.function: Said('[{"type": "order.paid"}]')})
+    world.automation.subscribers.replace({world.function: Subscription('[{"type": "order.paid"}]')})
     event = structured("order.paid", {}, thirdpartyid="tp1")
 
     rejected = await client_of(world).tell(event)
@@ -80,7 +80,7 @@ async def test_after_a_change_from_amqp_invocations_are_rejected_until_the_stack
     assert (await client_of(switched).tell(event)).status_code == 503
 
     reconciler = Reconciler(switched.parts, switched.automation.apply)
-    assert [reconciler.round() for _ in range(3)] == [0, 1, 0]
+    assert [reconciler.run_once() for _ in range(3)] == [0, 1, 0]
     assert (await client_of(switched).tell(event)).status_code == 202
 
 
@@ -95,16 +95,16 @@ async def test_the_doctor_advises_a_restore_which_creates_the_trigger(switched, 
 def test_a_deleted_trigger_is_noticed_within_seconds():
     clock, found = Clock(), {worlds.FUNCTION.name: READY}
     triggers = FunctionTriggers(found.get, clock)
-    triggers.require(worlds.FUNCTION)
+    triggers.require_ready(worlds.FUNCTION)
     found.clear()
-    clock.seconds += KNOWN_SECONDS
+    clock.seconds += TRIGGER_CACHE_SECONDS
     with pytest.raises(DependencyUnavailable, match="does not exist"):
-        triggers.require(worlds.FUNCTION)
+        triggers.require_ready(worlds.FUNCTION)
 
 
 @pytest.mark.parametrize(("last_seen", "is_held"), [(READY, False), (None, True)])
 def test_without_the_api_server_only_a_trigger_that_was_ready_gets_events(last_seen, is_held):
     triggers = FunctionTriggers(lambda name: fakes.away() if clock.seconds else last_seen, clock := Clock())
-    triggers.held(worlds.FUNCTION)
+    triggers.check_delivery_cached(worlds.FUNCTION)
     clock.seconds += 3600
-    assert bool(triggers.held(worlds.FUNCTION)) == is_held
+    assert bool(triggers.check_delivery_cached(worlds.FUNCTION)) == is_held

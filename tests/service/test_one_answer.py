@@ -12,7 +12,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.functions.state import RolloutObserved
 from automation.runs import list as run_list
-from automation.runs.record import ASKED, BEGUN, Cause, Entry
+from automation.runs.record import REQUESTED, STARTED, Entry, TriggeringEvent
 from service.console_pages import responses
 from service.rest import environment
 from tests.automation.tables import cases
@@ -47,7 +47,7 @@ class Places:
 async def places(make, terminal, monkeypatch):
     monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
     monkeypatch.setattr(responses, "SHARED_SECONDS", 0)
-    monkeypatch.setattr(run_list, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(run_list, "COUNT_CACHE_SECONDS", 0)
     world = make(ShopWorld, console=True, gates=GATES, holder="name=Vera rights=deploy")
     await world.roll_out(PRICES, WORKS, "Ben", hours=1)
     return Places(world, await terminal(world), await signed_in(world))
@@ -165,15 +165,17 @@ async def test_runs_that_an_earlier_release_has_ended_hide_no_question(places):
     run = await begin(places.rest, "order-8")
     await places.until_asking(True)
     for left in (ended, *(f"{number:032}" for number in range(6))):
-        notes.note_asking(REFUNDS, left, asks=True)
+        notes.set_awaiting_callback(REFUNDS, left, asks=True)
 
     assert "a run is waiting for a callback" in await places.typed("ls")
     assert notes.asking() == {REFUNDS: [run]}
 
 
 async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
-    cause, now = Cause(id="e", source="s", type="job.start"), datetime.datetime.now(datetime.UTC)
-    entries = [Entry(kind=kind, function=PRICES, event=cause, at=now, pod="job") for kind in (ASKED, BEGUN)]
+    cause, now = TriggeringEvent(id="e", source="s", type="job.start"), datetime.datetime.now(datetime.UTC)
+    entries = [
+        Entry(kind=kind, function=PRICES, event=cause, at=now, pod="job") for kind in (REQUESTED, STARTED)
+    ]
     places.world.parts.runs.add(entries)
     places.world.jobs.pods["job"] = {"status": {"conditions": [NO_NODE]}}
     run, why = entries[0].run_id, "waiting for a node: 1 Insufficient cpu"

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from automation.adapters.http import keys_of
+from automation.adapters.http import fetch_jwks
 from automation.errors import DependencyUnavailable
 from service import identity
 from service.errors import NotIdentified, Unauthorized
@@ -258,7 +258,7 @@ async def test_keys_are_fetched_off_the_loop_once_an_hour_and_sooner_for_a_new_o
 
     def fetch():
         threads.append(threading.current_thread())
-        return keys_of(issuer.url)
+        return fetch_jwks(issuer.url)
 
     holder = Identities(issuer.settings(), IssuerKeys(fetch, clock := Clock()), time.time).holder
     for seconds, issuer.status, issuer.keys, key, outcome, fetches in [

@@ -11,7 +11,7 @@ import pytest
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from automation.durable.run_state import hidden
+from automation.durable.run_state import redact_keys
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import Sender
 from service import VERSION, openapi, request_context, routing
@@ -206,12 +206,12 @@ async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refund
         whole, shown = (await caller.get(path)).text, (await caller.get(path, headers=bearer("reader"))).text
         assert callback in whole, path
         assert callback.rstrip("=") not in shown, path
-        assert hidden(callback) in shown, path
+        assert redact_keys(callback) in shown, path
 
-    refused = await caller.post(answer(hidden(callback)), content=b"true", headers=bearer("reader"))
-    assert (refused.status_code, refused.json()["message"].split()[0]) == (400, hidden(callback))
+    refused = await caller.post(answer(redact_keys(callback)), content=b"true", headers=bearer("reader"))
+    assert (refused.status_code, refused.json()["message"].split()[0]) == (400, redact_keys(callback))
     assert (await caller.post(answer(callback), content=b"true")).status_code == 200
-    assert logged("request completed")[-1]["path"] == answer(hidden(callback))
+    assert logged("request completed")[-1]["path"] == answer(redact_keys(callback))
     assert callback.rstrip("=") not in json.dumps(logged())
 
 

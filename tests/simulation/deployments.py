@@ -174,7 +174,7 @@ class Run:
             if isinstance(response, model.Reply):
                 if response.decided and response.status not in ("skipped", "parked"):
                     self.invariants.acknowledged.append(event)
-                    assert self.platform.state.knows(event.meta), "a reply came before the record"
+                    assert self.platform.state.has_handled(event.meta), "a reply came before the record"
                 return response
             if (response and response.retry_after is None) or self.scheduler.now + 5 > until:
                 return None

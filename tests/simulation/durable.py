@@ -9,8 +9,8 @@ from functools import partial
 
 from automation.durable import orchestrator
 from automation.durable.journal import REPLICAS, Journal
-from automation.durable.operations import CALLBACK, CHAINED_INVOKE, STEP, WAIT, Refused
-from automation.durable.orchestrator import DURABLE_SECONDS, Executions
+from automation.durable.operations import CALLBACK, CHAINED_INVOKE, STEP, WAIT, RequestRejected
+from automation.durable.orchestrator import DURABLE_SECONDS, Orchestrator
 from automation.errors import DependencyUnavailable
 from tests.simulation.durable_functions import Platform, describe_run
 from tests.simulation.durable_invariants import CLOCK_SKEW, Invariants
@@ -56,7 +56,7 @@ class Server(Process):
             self.sleep(self.random.uniform(0.001, 0.01))
             try:
                 response.append((work(), None))
-            except (Refused, DependencyUnavailable) as error:
+            except (RequestRejected, DependencyUnavailable) as error:
                 response.append((None, error))
             closed.set()
 
@@ -80,14 +80,14 @@ class Replica(Server):
     def __init__(self, world, name):
         super().__init__(world.scheduler, name)
         objects = BucketClient(world.bucket, self, world.inject_fault)
-        self.executions = Executions(Journal(objects, self), Platform(world, self), self)
+        self.executions = Orchestrator(Journal(objects, self), Platform(world, self), self)
         self.is_ready = True
         self.spawn(self._run_rounds)
 
     def _run_rounds(self):
         while self.is_ready:
             with suppress(DependencyUnavailable):
-                self.executions.round()
+                self.executions.run_once()
             self.sleep(DURABLE_SECONDS)
 
     def shut_down(self):
@@ -244,7 +244,13 @@ class World:
             self._clients.sleep(self.random.uniform(0, 20))
             payload = str(self.random.getrandbits(16))
             if self._deliver(
-                partial(Executions.answer, callback=callback, outcome="succeed", payload=payload, error=None)
+                partial(
+                    Orchestrator.complete_callback,
+                    callback=callback,
+                    outcome="succeed",
+                    payload=payload,
+                    error=None,
+                )
             ):
                 self.scheduler.log(f"callback {operation} of {run} is acknowledged")
                 self.invariants.acknowledged_callbacks[run, operation] = payload
@@ -257,7 +263,7 @@ class World:
             try:
                 self.send(work, SENDER_TIMEOUT_SECONDS)
                 return True
-            except Refused:
+            except RequestRejected:
                 return False
             except DependencyUnavailable:
                 self._clients.sleep(self.random.uniform(1, 20))

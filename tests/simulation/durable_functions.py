@@ -8,8 +8,8 @@ import base64
 import json
 from contextlib import suppress
 
-from automation.durable.operations import CALLBACK, CHAINED_INVOKE, STEP, WAIT, Refused
-from automation.durable.orchestrator import Outcome
+from automation.durable.operations import CALLBACK, CHAINED_INVOKE, STEP, WAIT, RequestRejected
+from automation.durable.orchestrator import InvocationOutcome
 from automation.errors import DependencyUnavailable
 from runtimes.python.wrapper.durable_calls import (
     ANSWER_SECONDS,
@@ -22,7 +22,9 @@ from tests.simulation.durable_invariants import Invocation
 TIME_LIMIT_SECONDS = 90.0
 CHECKPOINT_TIMEOUT_SECONDS = 50.0
 CHECKPOINT_RETRY_SECONDS = 120.0
-CRASHED = Outcome(error={"ErrorType": "Runtime.ExitError", "ErrorMessage": "the call has no response"})
+CRASHED = InvocationOutcome(
+    error={"ErrorType": "Runtime.ExitError", "ErrorMessage": "the call has no response"}
+)
 
 
 def describe_run(name, script):
@@ -48,22 +50,22 @@ class Platform:
                 return instance.serve(handler.handle, TIME_LIMIT_SECONDS + 5)
             except DependencyUnavailable:
                 return CRASHED
-        return Outcome(is_unreached=True)
+        return InvocationOutcome(is_unreached=True)
 
-    def longest_call(self, execution):
+    def invocation_timeout(self, execution):
         return TIME_LIMIT_SECONDS
 
-    def target(self, execution, name, operation):
+    def child_run_origin(self, execution, name, operation):
         return describe_run(f"{execution.id}c{operation}", None)
 
     def ended(self, execution):
         self._world.inject_fault(self._process, "before", "report", execution.id)
         self._world.invariants.reported_ends.add(execution.id)
 
-    def begun(self, execution):
+    def on_started(self, execution):
         """Lists of runs are not simulated."""
 
-    rests = forgotten = begun
+    rests = forgotten = on_started
 
 
 class Handler:
@@ -82,19 +84,19 @@ class Handler:
     def handle(self):
         try:
             self._send("start", lambda replica: replica.state(self._arn, self._token, 10**9, 0))
-        except Refused:
+        except RequestRejected:
             self._invocation.has_ended = True
             return CRASHED
         except DependencyUnavailable:
             self._invocation.has_ended = True
-            return Outcome(is_unreached=True)
+            return InvocationOutcome(is_unreached=True)
         if self._world.reports_long_calls:
             self._instance.spawn(self._report_long_call)
-        with suppress(Refused, DependencyUnavailable, TimeoutError):
+        with suppress(RequestRejected, DependencyUnavailable, TimeoutError):
             self._output = self._replay()
         self._invocation.has_ended = True
         self._ended.set()
-        return Outcome(self._output) if self._output else CRASHED
+        return InvocationOutcome(self._output) if self._output else CRASHED
 
     def _replay(self):
         results = []
@@ -175,7 +177,7 @@ class Handler:
                     lambda one: one.report(self._run, self._first_token, output), TIMEOUT_SECONDS
                 )
                 return True
-            except Refused:
+            except RequestRejected:
                 return False
             except DependencyUnavailable:
                 self._instance.sleep(PAUSE_SECONDS)

@@ -5,17 +5,17 @@ from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass
 
-from automation.durable.journal import JOURNALS, REPLICAS, SILENT_SECONDS
-from automation.durable.operations import MOST_FAILURES, Refused
+from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, REPLICAS
+from automation.durable.operations import MAX_FAILURES, RequestRejected
 from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
 from runtimes.python.wrapper.durable_calls import LONG_SECONDS
 from tests.simulation.scheduler import Process
 
 CLOCK_SKEW = 1.0
 """Largest difference between the clocks of two replicas."""
-RENEWED_SECONDS = SILENT_SECONDS * 2 / 3 - 2 * CLOCK_SKEW
+RENEWED_SECONDS = HEARTBEAT_TIMEOUT_SECONDS * 2 / 3 - 2 * CLOCK_SKEW
 """Least time for which a call keeps its lease after the service has accepted one of its requests."""
-HEARTBEAT_GAP_SECONDS = SILENT_SECONDS / 2
+HEARTBEAT_GAP_SECONDS = HEARTBEAT_TIMEOUT_SECONDS / 2
 """Least gap in a replica's heartbeats that can cost it its leases. Storage incidents do not count."""
 
 
@@ -99,7 +99,7 @@ class Invariants:
         for name in sorted(self.reported_ends):
             run = self.runs[name]
             results = json.dumps([one.payload for one in list(run.operations.values())[1:]])
-            is_correct = run.result == results or run.failures >= MOST_FAILURES
+            is_correct = run.result == results or run.failures >= MAX_FAILURES
             self.require(is_correct, f"{name} ended as {run.status} with {run.result}, not {results}")
 
     def _observe_write(self, key, body):
@@ -118,7 +118,7 @@ class Invariants:
             return
         run, now = self.runs[name], self._scheduler.now
         previous = run.call
-        with suppress(Refused):
+        with suppress(RequestRejected):
             run.apply(entry)
         if previous and previous is not run.call:
             self._replaced_at[previous.id] = now

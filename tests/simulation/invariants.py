@@ -30,7 +30,9 @@ class Invariants:
             self._checked = state
             self._emitted |= {event.id: event.type for event in state.outbox}
             for event in self.acknowledged:
-                assert state.knows(event.meta), f"the acknowledged event {event.meta.id} is not in the record"
+                assert state.has_handled(event.meta), (
+                    f"the acknowledged event {event.meta.id} is not in the record"
+                )
             assert self.may_be_deleted or not state.removed, "the function was deleted without approval"
         for template, _ in platform.knative.revisions.values():
             value = variables_of(template).get(BROKEN)

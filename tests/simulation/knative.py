@@ -132,7 +132,7 @@ class ApiClient(fakes.Services):
             f"DELETE {path.split('/')[-2]}", lambda: self._knative.cluster.delete(path, options)
         )
 
-    def pending(self):
+    def list_pending_rollouts(self):
         services = self._knative.all
         return self._read(
             "LIST services",
@@ -142,7 +142,7 @@ class ApiClient(fakes.Services):
     def service(self, function):
         return self._read("GET service", lambda: next(iter(self._knative.all("Service")), None))
 
-    def rest(self, function, revisions):
+    def allow_scale_to_zero(self, function, revisions):
         pass
 
     def jobs(self):

@@ -9,17 +9,17 @@ from automation.app import Automation
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Kind
 from automation.function_stacks.checkpoint import Checkpoint
-from automation.function_stacks.objects import Objects
+from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.functions.state import FunctionState
-from automation.outbox.outbox import BROKER_POLICY, Breaker, GuardedSink, Outbox, Sinks
+from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, GuardedSink, Outbox, Sinks
 from automation.outbox.sent_events import OutboxConfig
-from automation.parts import Parts
+from automation.parts import Dependencies
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
-from automation.runs.calls import Call
-from automation.runs.record import Cause, milliseconds
-from automation.trial_watcher import TRIAL_SECONDS, TrialWatcher
+from automation.runs.calls import InvocationRecord
+from automation.runs.record import TriggeringEvent, milliseconds
+from automation.trial_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from components.manifests.trial import CALLER, NEW
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
@@ -90,11 +90,11 @@ class Replica:
         self.process = process
         self._queue = process.lock()
         self.automation = automation = Automation(parts := _connect(platform, process))
-        rollouts = RolloutWatcher(parts.rollouts, automation.apply, parts.clock, system=process)
-        replay_tests = TrialWatcher(parts, automation.state, automation.apply)
-        self._repeat(rollouts.round, ROLLOUT_SECONDS)
-        self._repeat(replay_tests.round, TRIAL_SECONDS)
-        self._repeat(Reconciler(parts, automation.apply).round, RECONCILER_SECONDS)
+        rollouts = RolloutWatcher(parts.rollouts, automation.process_observation, parts.clock, system=process)
+        replay_tests = ReplayTestWatcher(parts, automation.state, automation.process_observation)
+        self._repeat(rollouts.run_once, ROLLOUT_SECONDS)
+        self._repeat(replay_tests.run_once, REPLAY_TEST_POLL_SECONDS)
+        self._repeat(Reconciler(parts, automation.process_observation).run_once, RECONCILER_SECONDS)
 
     def _repeat(self, run_once, seconds):
         def run():
@@ -112,7 +112,7 @@ class Replica:
         """Return the reply or the error. As in the service, one function's events wait for each other."""
         with self._queue:
             try:
-                return self.automation.carry_out(event)
+                return self.automation.process_event(event)
             except PlatformError as error:
                 return error
 
@@ -130,14 +130,14 @@ def _connect(platform, process):
     bucket = BucketClient(platform.bucket, network, caches=process.random.random() < 0.5)
     storage = Storage(bucket, StorageOptions(keeps_versions=bucket.keeps_versions), process)
     broker = Client(platform.broker, network, _UNAVAILABLE, send="POST event")
-    sinks = Sinks(GuardedSink(broker, Breaker(BROKER_POLICY, process.monotonic)), None)
+    sinks = Sinks(GuardedSink(broker, CircuitBreaker(BROKER_POLICY, process.monotonic)), None)
     events = OutboxConfig(kinds=frozenset({Kind.LIFECYCLE}), environment="local", url_of=settings.url_of)
-    parts = Parts(
+    parts = Dependencies(
         settings=settings,
         system=process,
         clock=process.now,
         wrappers=WRAPPERS,
-        stacks=FunctionStacks(storage, Objects(api, process), settings.project, {}),
+        stacks=FunctionStacks(storage, ObjectClient(api, process), settings.project, {}),
         store=platform.store.client(network),
         objects=platform.objects,
         images=Registry(),
@@ -152,14 +152,17 @@ def _connect(platform, process):
         broker=fakes.Broker(),
         outbox=Outbox(events, sinks, process),
     )
-    parts.kept_calls.of = lambda function: [_recorded_invocation(process)]
+    parts.invocation_history.list_invocations = lambda function: [_recorded_invocation(process)]
     return parts
 
 
 def _recorded_invocation(process):
     sample = {"headers": {}, "body": "{}", "mask": []}
-    return Call(
-        at=milliseconds(process.now()), ms=1, event=Cause(id="1", source="s", type="t"), sample=sample
+    return InvocationRecord(
+        at=milliseconds(process.now()),
+        ms=1,
+        event=TriggeringEvent(id="1", source="s", type="t"),
+        sample=sample,
     )
 
 
@@ -199,7 +202,7 @@ class ReplayTests(fakes.JobCluster):
         caller = {"name": CALLER, "state": {"terminated": {"exitCode": 0, "reason": "Completed"}}}
         return {"metadata": {"name": job}, "status": {"containerStatuses": [caller]}}
 
-    def provide(self, config_map):
+    def ensure_config_map(self, config_map):
         pass
 
     def report(self, pod):

@@ -11,7 +11,7 @@ import pytest
 from botocore.exceptions import ClientError, IncompleteReadError, SSLError
 from botocore.response import StreamingBody
 
-from automation.adapters.s3 import S3Store, client
+from automation.adapters.s3 import S3Store, create_client
 from components.settings.storage import StorageSettings
 from state_storage import s3_client, s3_retries
 from state_storage.system import REAL
@@ -110,7 +110,7 @@ def opened():
     made = []
 
     def opener(endpoint, **values):
-        made.append(client(over_s3(endpoint, **values)))
+        made.append(create_client(over_s3(endpoint, **values)))
         return made[-1]
 
     yield opener

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from automation.source import python
-from automation.source.handler_files import InvalidManifest, json_of
+from automation.source.handler_files import InvalidManifest, read_json
 from components.settings.event_signature_keys import signature_key
 from engine.kubernetes.yaml import manifests
 from engine.provider import ProviderError
@@ -26,7 +26,7 @@ def manifest(path):
 
 
 def package(path):
-    return json_of({"package.json": path.read_bytes()}, "package.json")
+    return read_json({"package.json": path.read_bytes()}, "package.json")
 
 
 def example(path):
@@ -42,7 +42,7 @@ def kubeconfig(path):
 
 
 def requirements(path):
-    return python.needs_of({"requirements.txt": path.read_bytes()}, "python:3.12")
+    return python.detect_dependencies({"requirements.txt": path.read_bytes()}, "python:3.12")
 
 
 READERS = {

@@ -9,12 +9,12 @@ import zlib
 import pytest
 
 from automation.events.configuration import Configuration
-from automation.functions.pods import KEPT_CALLS
+from automation.functions.pods import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
 from automation.runs import calls
-from automation.runs.calls import Call, Filter, PodCalls
+from automation.runs.calls import InvocationRecord, PodInvocationBuffer, RunFilter
 from automation.runs.list import Query
-from automation.runs.record import FAILED, Cause, Entry, milliseconds
+from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from components.manifests.kept_calls import Keeping
 from tests.automation.conftest import World
 from tests.automation.tables import cases
@@ -22,9 +22,9 @@ from tests.automation.tables import cases
 
 def call(world, number, **fields):
     sample = {"headers": {}, "body": json.dumps({"order": number}), "answer": '"paid"', "mask": []}
-    event = Cause(id=f"e{number}", source="shop", type="order.paid")
+    event = TriggeringEvent(id=f"e{number}", source="shop", type="order.paid")
     at = milliseconds(world.clock()) - 1000 + number
-    return Call(**{"at": at, "ms": number % 7, "event": event, "sample": sample} | fields)
+    return InvocationRecord(**{"at": at, "ms": number % 7, "event": event, "sample": sample} | fields)
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def listed(world, query, **wanted):
     found, page = [], None
     while page is None or page.after:
         asked = dataclasses.replace(query, after=page.after if page else "")
-        page = world.parts.kept_calls.page(asked, Filter(**{"with_data": True} | wanted))
+        page = world.parts.kept_calls.page(asked, RunFilter(**{"with_data": True} | wanted))
         found += [int(run.entry.event.id[1:]) for run in page.runs]
     return found
 
@@ -71,7 +71,7 @@ def test_the_list_has_each_call_once(limit, wanted, numbers, world):
 
 @cases((True, '{"order": 3}', "paid"), (False, "", None))
 def test_a_call_is_found_by_its_id_with_data_for_those_who_may_see_it(with_data, data, result, world):
-    run = world.parts.kept_calls.find(call(world, 3).id_in(world.function)[:8], with_data=with_data)
+    run = world.parts.kept_calls.find(call(world, 3).id_for(world.function)[:8], with_data=with_data)
     assert (run.data, run.as_json(whole=True)["result"], run.withholds_data) == (data, result, not with_data)
 
 
@@ -89,8 +89,14 @@ async def test_what_may_not_be_kept_any_more_is_erased(world, keeping, count):
 def test_calls_are_bounded_in_age_and_number_and_odd_ones_stay_longest(world):
     odd = call(world, -5000, code="RUNTIME_ERROR")
     many = [call(world, -number, **({"sample": None} if number % 2 else {})) for number in range(1, 2400)]
-    kept = calls.merged([odd, call(world, -8 * 86_400_000, code="X"), *many], Keeping(), world.clock())
-    assert (len(kept), sum(bool(one.sample) for one in kept), kept[-1]) == (2 * calls.MOST, calls.MOST, odd)
+    kept = calls.merge_invocations(
+        [odd, call(world, -8 * 86_400_000, code="X"), *many], Keeping(), world.clock()
+    )
+    assert (len(kept), sum(bool(one.sample) for one in kept), kept[-1]) == (
+        2 * calls.MAX_INVOCATIONS,
+        calls.MAX_INVOCATIONS,
+        odd,
+    )
 
 
 GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}
@@ -104,14 +110,17 @@ GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}
     ([1], 0),
 )
 def test_whatever_a_function_writes_in_the_place_of_calls_harms_nobody(told, count):
-    found = PodCalls(1)
+    found = PodInvocationBuffer(1)
     found.feed((), ["no base64", base64.b64encode(zlib.compress(json.dumps(told).encode())).decode()])
-    assert len(found.calls()) == count
+    assert len(found.invocations()) == count
 
 
 def test_calls_are_no_lines_of_the_log_and_do_not_count_among_its_last(world):
     for second, text in enumerate(["one", "two", '{"calls":"a', "three", '50 %{"calls":"b', '{"calls":"c']):
-        world.pods.write("pod", second, text + KEPT_CALLS * ("calls" in text))
+        world.pods.write("pod", second, text + INVOCATION_RECORD_SUFFIX * ("calls" in text))
     reader = PodReader(world.pods, "pod", 1, 0)
     lines, _ = reader.read(0, tail=2)
-    assert ([line.text for line in lines], reader.kept_calls) == (["two", "three", "50 %"], ["a", "b", "c"])
+    assert ([line.text for line in lines], reader.invocation_records) == (
+        ["two", "three", "50 %"],
+        ["a", "b", "c"],
+    )

@@ -10,10 +10,10 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender
 from automation.functions.state import TrialEnded
 from automation.functions.status import status_of
-from automation.functions.verdicts import Verdict, grouped
-from automation.runs.calls import Call
-from automation.runs.record import Cause, milliseconds
-from automation.trial_watcher import TrialWatcher
+from automation.functions.verdicts import Verdict, group_findings
+from automation.runs.calls import InvocationRecord
+from automation.runs.record import TriggeringEvent, milliseconds
+from automation.trial_watcher import ReplayTestWatcher
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases
@@ -25,11 +25,13 @@ OTHER = "sha256:" + "b" * 64
 GATE = json.dumps([{"name": "answers", "when": {"calls_differ_above": 1}}])
 SAME, DIFFERS = ("same", ""), ("differs", "total")
 VERDICTS = {
-    "same": Verdict(groups=grouped([SAME, ("mended", "KeyError")])),
-    "one differs": Verdict(groups=grouped([SAME, DIFFERS])),
-    "two are harmed": Verdict(groups=grouped([DIFFERS, ("fails", "KeyError: 'vat' in parser.py, line 8")])),
-    "one is not judged": Verdict(groups=grouped([SAME, ("unjudged", "needs a database")])),
-    "slower": Verdict(groups=grouped([SAME]), slower="40 ms instead of 1 ms"),
+    "same": Verdict(groups=group_findings([SAME, ("mended", "KeyError")])),
+    "one differs": Verdict(groups=group_findings([SAME, DIFFERS])),
+    "two are harmed": Verdict(
+        groups=group_findings([DIFFERS, ("fails", "KeyError: 'vat' in parser.py, line 8")])
+    ),
+    "one is not judged": Verdict(groups=group_findings([SAME, ("unjudged", "needs a database")])),
+    "slower": Verdict(groups=group_findings([SAME]), slower="40 ms instead of 1 ms"),
     "no calls": Verdict(unjudged="no recorded invocation includes its event"),
     "does not start": Verdict(failure="the new code does not start: No module named 'cgi'"),
 }
@@ -52,7 +54,9 @@ class Trials(World):
         return await self.send(self.build_complete(started, image_digest=OTHER))
 
     def end(self, verdict):
-        self.automation.apply(self.function, TrialEnded(id=self.describe()["trial"]["id"], verdict=verdict))
+        self.automation.process_observation(
+            self.function, TrialEnded(id=self.describe()["trial"]["id"], verdict=verdict)
+        )
 
     def promotion(self, trial="", by="ann"):
         meta = dataclasses.replace(self.meta("function.promote"), sender=Sender(name=by))
@@ -189,7 +193,7 @@ async def test_another_change_takes_the_place_of_a_trial_and_of_its_job(other, w
 
 
 def watcher(world):
-    return TrialWatcher(world.parts, world.automation.state, world.automation.apply)
+    return ReplayTestWatcher(world.parts, world.automation.state, world.automation.apply)
 
 
 def ended(code, said=""):
@@ -224,8 +228,11 @@ NO_START = "inconclusive: the current code does not start without network access
 async def test_the_pod_of_a_trial_tells_its_verdict(containers, report, text, world):
     await world.begin()
     sample = {"headers": {}, "body": "{}", "mask": []}
-    call = Call(
-        at=milliseconds(world.clock()), ms=1, event=Cause(id="1", source="s", type="t"), sample=sample
+    call = InvocationRecord(
+        at=milliseconds(world.clock()),
+        ms=1,
+        event=TriggeringEvent(id="1", source="s", type="t"),
+        sample=sample,
     )
     world.parts.kept_calls.add(world.function, [call])
     await world.change(tries=True)

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from automation.events.model import FunctionId
-from automation.functions.pods import KEPT_CALLS
-from automation.runs.calls import Call, PodCalls, merged
-from automation.trial_watcher import as_request
+from automation.functions.pods import INVOCATION_RECORD_SUFFIX
+from automation.runs.calls import InvocationRecord, PodInvocationBuffer, merge_invocations
+from automation.trial_watcher import replay_request
 from components.manifests.kept_calls import MASKED, VARIABLE, Keeping
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess
@@ -66,7 +66,9 @@ class Workbench:
         )
         return self._runtime(name).start_folder(source, usual | variables)
 
-    def kept(self, name: str, events: Sequence[Any], keeping: Keeping, **variables: str) -> list[Call]:
+    def kept(
+        self, name: str, events: Sequence[Any], keeping: Keeping, **variables: str
+    ) -> list[InvocationRecord]:
         """Call a function with events, and return what it keeps of that, the oldest first."""
         said = {"K_REVISION": "r", **keeping.variables(["KEY"]), **variables}
         with contextlib.closing(self.start(name, **said)) as function:
@@ -75,19 +77,27 @@ class Workbench:
                 function.send(event, ce_id=f"e{number}", ce_subject=f"order {number}")
             function.terminate()
             function.exit_status()
-        told, begin = PodCalls(1), '{"calls":"'
+        told, begin = PodInvocationBuffer(1), '{"calls":"'
         told.feed(
-            (), (one[len(begin) : -len(KEPT_CALLS)] for one in function.lines if one.endswith(KEPT_CALLS))
+            (),
+            (
+                one[len(begin) : -len(INVOCATION_RECORD_SUFFIX)]
+                for one in function.lines
+                if one.endswith(INVOCATION_RECORD_SUFFIX)
+            ),
         )
-        found = merged(told.calls(), Keeping(), datetime.datetime.now(datetime.UTC))
+        found = merge_invocations(told.invocations(), Keeping(), datetime.datetime.now(datetime.UTC))
         return sorted(found, key=lambda call: int(call.event.id[1:]))
 
-    def report(self, name: str, calls: Sequence[Call], change: Change = ()) -> dict[str, Any]:
+    def report(self, name: str, calls: Sequence[InvocationRecord], change: Change = ()) -> dict[str, Any]:
         """Try a changed function on calls, with the variables that a trial's pod has.
 
         The old code goes on running for the next trial of the same function and calls.
         """
-        requests, file = [as_request(call, FunctionId("a", "b")) for call in calls], self._folder / "calls.gz"
+        requests, file = (
+            [replay_request(call, FunctionId("a", "b")) for call in calls],
+            self._folder / "calls.gz",
+        )
         file.write_bytes(gzip.compress(json.dumps(requests).encode()))
         said = {"KNATIVE_LAMBDA_TRIAL": str(file), VARIABLE: "false", "LOG_LEVEL": "debug", "KEY": MASKED}
         if name in REMEMBER or (name, len(calls)) not in self._old:

@@ -1,4 +1,4 @@
-"""Pulumi's command line: found on the PATH, run as a child process, its errors and events read."""
+"""Finds the Pulumi CLI, runs it as a child process, and parses its errors and events."""
 
 import os
 import queue
@@ -50,9 +50,9 @@ from state_storage.stack_names import StackRef
 # Ctrl-C would reach both the CLI and the program, and SIGTERM would not reach the CLI. Here each command has
 # its own session, and a `Cancellation` stops it.
 
-INSISTENCE_SECONDS: Final = 0.5
+INTERRUPT_INTERVAL_SECONDS: Final = 0.5
 """Pause between interrupts when the CLI has to stop at once."""
-INSISTENT_INTERRUPTS: Final = 20
+MAX_INTERRUPTS: Final = 20
 """The CLI is killed if it still runs after this number of interrupts."""
 
 _PASSPHRASES: Final = frozenset({"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"})
@@ -87,10 +87,12 @@ class StoppableCommand(PulumiCommand):
     so that it can be found if the worker dies.
     """
 
-    def __init__(self, found: PulumiCommand, cancellation: Cancellation, *, own_session: bool = True) -> None:
+    def __init__(
+        self, cli_command: PulumiCommand, cancellation: Cancellation, *, own_session: bool = True
+    ) -> None:
         # The base class's constructor is not called: it would run the CLI once more, for its version.
-        self.command = found.command
-        self.version = found.version
+        self.command = cli_command.command
+        self.version = cli_command.version
         self._cancellation = cancellation
         self._own_session = own_session
 
@@ -147,33 +149,33 @@ def _stop_on_request(
             process.send_signal(signal.SIGINT)
             interrupted = True
         if cancellation.terminated:
-            _insist(process, requests)
+            _force_stop(process, requests)
             return
 
 
-def _insist(process: "subprocess.Popen[str]", requests: "queue.SimpleQueue[bool]") -> None:
+def _force_stop(process: "subprocess.Popen[str]", requests: "queue.SimpleQueue[bool]") -> None:
     # Two signals in quick succession may arrive as one. The CLI stops at once only on its second interrupt.
-    for _ in range(INSISTENT_INTERRUPTS):
+    for _ in range(MAX_INTERRUPTS):
         try:
-            if not requests.get(timeout=INSISTENCE_SECONDS):
+            if not requests.get(timeout=INTERRUPT_INTERVAL_SECONDS):
                 return
         except queue.Empty:
             process.send_signal(signal.SIGINT)
     process.kill()
 
 
-def end_session(leader: int) -> None:
+def kill_session(leader: int) -> None:
     """Stop the remaining processes of a session whose leader has ended; a CLI may still release its lock."""
-    for _ in range(INSISTENT_INTERRUPTS):
-        if not _signalled(leader, signal.SIGINT):
+    for _ in range(MAX_INTERRUPTS):
+        if not _signal_group(leader, signal.SIGINT):
             return
-        time.sleep(INSISTENCE_SECONDS)
-    _signalled(leader, signal.SIGKILL)
+        time.sleep(INTERRUPT_INTERVAL_SECONDS)
+    _signal_group(leader, signal.SIGKILL)
 
 
-def _signalled(leader: int, number: signal.Signals) -> bool:
+def _signal_group(leader: int, signal_number: signal.Signals) -> bool:
     try:
-        os.killpg(leader, number)
+        os.killpg(leader, signal_number)
     except ProcessLookupError:
         return False
     return True
@@ -197,9 +199,9 @@ class Home:
         self._reader = reader
         self._folder = TemporaryDirectory(prefix="pulumi-home-", ignore_cleanup_errors=True)
         self.path = Path(self._folder.name)
-        users = Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser() / "plugins"
-        users.mkdir(parents=True, exist_ok=True)
-        (self.path / "plugins").symlink_to(users.resolve())
+        user_plugins = Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser() / "plugins"
+        user_plugins.mkdir(parents=True, exist_ok=True)
+        (self.path / "plugins").symlink_to(user_plugins.resolve())
 
     def close(self) -> None:
         """Remove it."""
@@ -217,8 +219,8 @@ class Home:
         key = self._reader.secrets(stack)
         if not salt and not key.state:
             key.check()  # uses the salt that new stacks share: deriving a key takes 0.4 s
-        secured = {name: {"secure": key.encrypt(value)} for name, value in secrets.items()}
-        settings = {"encryptionsalt": salt or key.state, "config": {**config, **secured}}
+        encrypted = {name: {"secure": key.encrypt(value)} for name, value in secrets.items()}
+        settings = {"encryptionsalt": salt or key.state, "config": {**config, **encrypted}}
         project = {"name": stack.project, "runtime": "python", "main": os.getcwd()}
         with TemporaryDirectory(dir=self.path, prefix="work-") as folder:
             (Path(folder) / "Pulumi.yaml").write_text(yaml.safe_dump(project))
@@ -232,13 +234,13 @@ class Home:
 
 # Converts errors of the CLI, which are only text, to the engine's errors.
 
-_TEXT_CHARACTERS: Final = 2048
+_MAX_ERROR_CHARACTERS: Final = 2048
 """Maximum length of the CLI's text in an error: its first lines give the cause."""
 
 _LOCKED: Final = re.compile(
     r"the stack is currently locked by.*|\[409\] Conflict: Another update.*", re.DOTALL
 )
-_REFUSED: Final = re.compile(
+_CHECKPOINT_REJECTED: Final = re.compile(
     r"could not deserialize deployment|could not load deployment|snapshot integrity|integrity check|"
     r"unsupported features?|deployment schema version|from a different stack|invalid character|"
     r"does not belong to|refusing to proceed"
@@ -248,9 +250,9 @@ _STDERR: Final = re.compile(r"\n stderr: (.*)\Z", re.DOTALL)
 _STDOUT: Final = re.compile(r"\n stdout: (.*)\n stderr: ", re.DOTALL)
 
 
-def translated(error: CommandError, what: str, stack: str) -> EngineError:
+def translate_error(error: CommandError, operation: str, stack: str) -> EngineError:
     """Return the engine's error for a failed command that does not operate on resources."""
-    text = text_of(error)
+    text = error_text(error)
     if isinstance(error, pulumi_errors.StackNotFoundError):
         return StackNotFound(f"no stack named {stack!r} found: {text}")
     if isinstance(error, pulumi_errors.StackAlreadyExistsError):
@@ -260,14 +262,14 @@ def translated(error: CommandError, what: str, stack: str) -> EngineError:
         return ConcurrentUpdateError(locked[0] if locked else text)
     if "incorrect passphrase" in text:
         return IncorrectPassphrase(f"incorrect passphrase: cannot decrypt the secrets of {stack}")
-    if _REFUSED.search(text):
+    if _CHECKPOINT_REJECTED.search(text):
         return CheckpointRefused(text)
-    return EngineError(f"{what} of {stack} failed: {text}")
+    return EngineError(f"{operation} of {stack} failed: {text}")
 
 
-def failed(
+def translate_update_error(
     error: CommandError,
-    what: str,
+    operation: str,
     stack: str,
     diagnostics: tuple[str, ...],
     *,
@@ -278,38 +280,40 @@ def failed(
 
     `diagnostics` are the errors in its events. Without any, it failed before it changed a resource.
     """
-    general = translated(error, what, stack)
+    general = translate_error(error, operation, stack)
     if canceled:
-        return UpdateCanceled(f"{what} of {stack} was canceled", diagnostics, terminated=terminated)
+        return UpdateCanceled(f"{operation} of {stack} was canceled", diagnostics, terminated=terminated)
     if type(general) is not EngineError:
         return general
-    told = diagnostics or (text_of(error),)
-    return UpdateFailed(f"{what} of {stack} failed: {told[0]}", told)
+    messages = diagnostics or (error_text(error),)
+    return UpdateFailed(f"{operation} of {stack} failed: {messages[0]}", messages)
 
 
-def warnings_in(stderr: str) -> tuple[str, ...]:
+def parse_warnings(stderr: str) -> tuple[str, ...]:
     """Return the warnings of a successful command."""
     return tuple(_WARNING.findall(stderr))
 
 
-def text_of(error: CommandError) -> str:
+def error_text(error: CommandError) -> str:
     """Return the CLI's error text: its error output, or else its output."""
-    everything = str(error)
+    output = str(error)
     for pattern in (_STDERR, _STDOUT):
-        found = pattern.search(everything)
-        if found and found[1].strip():
-            return found[1].strip().removeprefix("error: ")[:_TEXT_CHARACTERS]
-    return everything.strip()[:_TEXT_CHARACTERS]
+        match = pattern.search(output)
+        if match and match[1].strip():
+            return match[1].strip().removeprefix("error: ")[:_MAX_ERROR_CHARACTERS]
+    return output.strip()[:_MAX_ERROR_CHARACTERS]
 
 
 # Collects the steps, changes and errors of an operation from the CLI's engine events.
 
 _COLOR: Final = re.compile(r"<\{%[^%]*%\}>")
-_NO_NEWS: Final = frozenset({"update failed", "preview failed", "destroy failed", "refresh failed"})
+_GENERIC_FAILURE_MESSAGES: Final = frozenset(
+    {"update failed", "preview failed", "destroy failed", "refresh failed"}
+)
 """Texts that the CLI adds to every failed operation."""
 
 
-class Tally:
+class EventCollector:
     """An event sink that counts events and passes them on."""
 
     def __init__(self, on_event: EventSink | None) -> None:
@@ -321,7 +325,7 @@ class Tally:
         self.diagnostics: tuple[str, ...] = ()
         """The errors, without colours."""
 
-    def take(self, event: dict[str, Any]) -> None:
+    def record(self, event: dict[str, Any]) -> None:
         """Record an event, and pass it on."""
         if "resOutputsEvent" in event:
             metadata = event["resOutputsEvent"]["metadata"]
@@ -329,7 +333,7 @@ class Tally:
                 self.steps += (_step(metadata),)
         elif "diagnosticEvent" in event:
             text = _COLOR.sub("", event["diagnosticEvent"]["message"]).strip()
-            if event["diagnosticEvent"]["severity"] == "error" and text not in _NO_NEWS:
+            if event["diagnosticEvent"]["severity"] == "error" and text not in _GENERIC_FAILURE_MESSAGES:
                 self.diagnostics += (text,)
         elif "summaryEvent" in event:
             self.changes = dict(event["summaryEvent"].get("resourceChanges") or {})
@@ -350,31 +354,31 @@ def _step(metadata: dict[str, Any]) -> StepRecord:
             path: PropertyDiff(DiffKind(diff["diffKind"]), input_diff=diff["inputDiff"])
             for path, diff in (metadata.get("detailedDiff") or {}).items()
         },
-        old_inputs=_value(old.get("inputs") or {}),
-        new_inputs=_value(new.get("inputs") or {}),
+        old_inputs=_decode_value(old.get("inputs") or {}),
+        new_inputs=_decode_value(new.get("inputs") or {}),
     )
 
 
-def _value(value: Any) -> Any:
+def _decode_value(value: Any) -> Any:
     """Return an event's value in the engine's form; a secret's content is replaced by a placeholder."""
     if isinstance(value, list):
-        return [_value(item) for item in value]
+        return [_decode_value(item) for item in value]
     if not isinstance(value, dict):
         return value
     kind = value.get(SIGNATURE)
     if kind == SECRET:
         return Secret("[secret]")
-    members = {key: _value(item) for key, item in value.items() if key != SIGNATURE}
+    members = {key: _decode_value(item) for key, item in value.items() if key != SIGNATURE}
     return members if kind is None else specials.decode(kind, members)
 
 
 # Tracks the running operations of an engine, so that all of them can be stopped when it closes.
 
-LAST_SECONDS: Final = 15.0
+TERMINATE_TIMEOUT_SECONDS: Final = 15.0
 """Maximum wait for operations that have to stop at once."""
 
 
-class Running:
+class RunningOperations:
     """The running operations of an engine. Thread-safe."""
 
     def __init__(self) -> None:
@@ -383,37 +387,40 @@ class Running:
         self._closed = False
 
     @contextmanager
-    def stoppable(self, by: Cancellation | None) -> Iterator[Cancellation]:
-        """Yield the Cancellation of an operation, which the caller's request or the engine's end triggers."""
-        ours, theirs = Cancellation(), by or Cancellation()
+    def stoppable(self, cancellation: Cancellation | None) -> Iterator[Cancellation]:
+        """Yield a Cancellation that fires when the caller cancels or the engine closes."""
+        own_cancellation, caller_cancellation = Cancellation(), cancellation or Cancellation()
 
-        def pass_on() -> None:
-            (ours.terminate if theirs.terminated else ours.cancel)()
+        def propagate() -> None:
+            (own_cancellation.terminate if caller_cancellation.terminated else own_cancellation.cancel)()
 
         with self._changed:
             if self._closed:
                 raise EngineError("the engine is closed; create a new one")
-            self._cancellations.add(ours)
+            self._cancellations.add(own_cancellation)
         try:
-            with theirs.heard_by(pass_on):
-                if ours.cancelled:
+            with caller_cancellation.heard_by(propagate):
+                if own_cancellation.cancelled:
                     raise UpdateCanceled(
-                        "the operation was canceled before it started", terminated=ours.terminated
+                        "the operation was canceled before it started", terminated=own_cancellation.terminated
                     )
-                yield ours
+                yield own_cancellation
         finally:
             with self._changed:
-                self._cancellations.discard(ours)
+                self._cancellations.discard(own_cancellation)
                 self._changed.notify_all()
 
     def close(self, grace_seconds: float) -> None:
-        """Stop all operations: gracefully at first, at once after the grace period. Refuse later ones."""
+        """Cancel all operations, terminate them after the grace period, and reject new ones."""
         with self._changed:
             self._closed = True
-        for stop, seconds in ((Cancellation.cancel, grace_seconds), (Cancellation.terminate, LAST_SECONDS)):
+        for stop, seconds in (
+            (Cancellation.cancel, grace_seconds),
+            (Cancellation.terminate, TERMINATE_TIMEOUT_SECONDS),
+        ):
             with self._changed:
-                under_way = tuple(self._cancellations)
-            for cancellation in under_way:
+                running = tuple(self._cancellations)
+            for cancellation in running:
                 stop(cancellation)
             with self._changed:
                 if self._changed.wait_for(lambda: not self._cancellations, seconds):
@@ -426,12 +433,12 @@ class Running:
 # stack's own. So the check is the first step of the program. A destroy without a program is checked before
 # the CLI takes the lock.
 
-_MOVED: Final = re.compile(r"at version (\S+), not at the expected (\S+);")
+_VERSION_CONFLICT: Final = re.compile(r"at version (\S+), not at the expected (\S+);")
 _NONE: Final = "(none)"
 
 
 @dataclass(frozen=True)
-class Expecting:
+class VersionCheckedProgram:
     """A program that raises StackMoved if the state is not at the expected version."""
 
     program: Program
@@ -441,28 +448,28 @@ class Expecting:
 
     def __call__(self) -> None:
         """Check the version, then run the program."""
-        check(Storage(open_backend(self.backend_url)), self.stack, self.expect)
+        check_version(Storage(open_backend(self.backend_url)), self.stack, self.expect)
         self.program()
 
 
-def check(storage: Storage, stack: StackRef, expect: str) -> None:
+def check_version(storage: Storage, stack: StackRef, expect: str) -> None:
     """Raise StackMoved if the state is not at the expected version."""
-    present = version_in(storage, stack)
+    present = stored_version(storage, stack)
     if present != expect:
         raise StackMoved(expected=expect, present=present)
 
 
-def version_in(storage: Storage, stack: StackRef) -> str:
+def stored_version(storage: Storage, stack: StackRef) -> str:
     """Return the version of the stack's state."""
     data = storage.load(stack)
     return ABSENT if data is None or not checkpoint.parse(data).deployed else version_of(data)
 
 
-def moved(diagnostics: Iterable[str]) -> StackMoved | None:
+def parse_stack_moved(diagnostics: Iterable[str]) -> StackMoved | None:
     """Return the StackMoved that the program raised, from the CLI's diagnostics; None if there is none."""
     for text in diagnostics:
-        found = _MOVED.search(text)
-        if found:
-            present, expected = ("" if part == _NONE else part for part in found.groups())
+        match = _VERSION_CONFLICT.search(text)
+        if match:
+            present, expected = ("" if part == _NONE else part for part in match.groups())
             return StackMoved(expected=expected, present=present)
     return None

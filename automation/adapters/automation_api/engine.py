@@ -19,13 +19,13 @@ from pulumi.automation.errors import CommandError
 
 from automation.adapters.automation_api import cli
 from automation.adapters.automation_api.cli import (
+    EventCollector,
     Home,
-    Running,
+    RunningOperations,
     StoppableCommand,
-    Tally,
     inherited_environment,
 )
-from automation.adapters.automation_api.worker import CarrierLost, Order, Workers
+from automation.adapters.automation_api.worker import WorkerDied, WorkerRequest, Workers
 from engine import (
     Backend,
     BackendError,
@@ -57,7 +57,7 @@ _LOCK_POLL_SECONDS: Final = 0.5
 
 
 @dataclass(frozen=True, kw_only=True)
-class Call:
+class OperationRequest:
     """Arguments of an operation."""
 
     operation: str
@@ -95,14 +95,14 @@ class AutomationApiEngine:
         self._owns_workers = workers is None
         self._workers = workers or Workers(cli.find())
         backend = open_backend(backend_url)
-        self._url = _address(backend, backend_url)
+        self._url = _prepare_backend_url(backend, backend_url)
         self._reader = Stacks(backend, passphrase=passphrase)
         self._storage = Storage(backend)
         self._home = Home(self._reader)
         self._passphrase = passphrase
         self._parallel = parallel
-        self._turns = StackMutexes()
-        self._running = Running()
+        self._stack_mutexes = StackMutexes()
+        self._running = RunningOperations()
 
     def up(
         self,
@@ -116,7 +116,7 @@ class AutomationApiEngine:
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        call = Call(
+        call = OperationRequest(
             operation="up",
             stack=stack,
             program=program,
@@ -126,9 +126,9 @@ class AutomationApiEngine:
             message=message,
             on_event=on_event,
             options=options,
-            arguments={**_chosen(options), "continue_on_error": options.continue_on_error},
+            arguments={**_selection_arguments(options), "continue_on_error": options.continue_on_error},
         )
-        return self._changed(call)
+        return self._run_update(call)
 
     def preview(
         self,
@@ -142,7 +142,7 @@ class AutomationApiEngine:
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> PreviewResult:
-        call = Call(
+        call = OperationRequest(
             operation="preview",
             stack=stack,
             program=program,
@@ -152,12 +152,12 @@ class AutomationApiEngine:
             message=message,
             on_event=on_event,
             options=options,
-            arguments=_chosen(options),
+            arguments=_selection_arguments(options),
         )
         started = time.monotonic()
-        tally = self._preview(call)
+        collector = self._preview(call)
         return PreviewResult(
-            changes=tally.changes, duration_seconds=time.monotonic() - started, steps=tally.steps
+            changes=collector.changes, duration_seconds=time.monotonic() - started, steps=collector.steps
         )
 
     def refresh(
@@ -171,8 +171,8 @@ class AutomationApiEngine:
         clear_pending_creates: bool = False,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        self._require(stack)
-        call = Call(
+        self._require_stack(stack)
+        call = OperationRequest(
             operation="refresh",
             stack=stack,
             config=config,
@@ -180,9 +180,9 @@ class AutomationApiEngine:
             message=message,
             on_event=on_event,
             options=options,
-            arguments={**_excluded(options), "clear_pending_creates": clear_pending_creates},
+            arguments={**_exclude_arguments(options), "clear_pending_creates": clear_pending_creates},
         )
-        return self._changed(call)
+        return self._run_update(call)
 
     def destroy(
         self,
@@ -196,10 +196,10 @@ class AutomationApiEngine:
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        self._require(stack)
+        self._require_stack(stack)
         if expect is not None and program is None:
-            program = _nothing  # with a program, the version is checked under the CLI's lock
-        call = Call(
+            program = _empty_program  # with a program, the version is checked under the CLI's lock
+        call = OperationRequest(
             operation="destroy",
             stack=stack,
             program=program,
@@ -216,17 +216,17 @@ class AutomationApiEngine:
             },
             flags=tuple(f"--exclude={urn}" for urn in options.excludes),
         )
-        return self._changed(call)
+        return self._run_update(call)
 
     def init(self, stack: StackRef) -> None:
         self._command(stack, "stack", "init", "--no-select", what="creation")
 
     def remove(self, stack: StackRef, force: bool = False) -> None:
-        self._require(stack)
+        self._require_stack(stack)
         self._command(stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="removal")
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
-        self._require(stack)
+        self._require_stack(stack)
         self._command(stack, "stack", "rename", new.full_name, what="rename")
 
     def outputs(self, stack: StackRef) -> StackOutputs:
@@ -252,8 +252,8 @@ class AutomationApiEngine:
             json.dump(deployment, file)
             file.flush()
             arguments = "stack", "import", "--file", file.name, *(["--force"] if force else [])
-            done = self._command(stack, *arguments, what="import", salt=salt)
-        return cli.warnings_in(done.stderr)
+            result = self._command(stack, *arguments, what="import", salt=salt)
+        return cli.parse_warnings(result.stderr)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
         return self._reader.history(stack, page_size=page_size, page=page)
@@ -284,16 +284,16 @@ class AutomationApiEngine:
             self._workers.close()
         self._home.close()
 
-    def _change(self, call: Call) -> Tally:
+    def _run_with_lock(self, call: OperationRequest) -> EventCollector:
         """Run an operation that changes the stack; wait for its lock as long as the options say."""
         deadline = time.monotonic() + call.options.lock_timeout
         with (
             self._running.stoppable(call.options.cancellation) as stop,
-            self._turns.taken(call.stack, call.options.lock_timeout, lambda: stop.cancelled),
+            self._stack_mutexes.taken(call.stack, call.options.lock_timeout, lambda: stop.cancelled),
         ):
             while True:
                 try:
-                    return self._carried_out(call, self._url, stop)
+                    return self._run_operation(call, self._url, stop)
                 except ConcurrentUpdateError as error:
                     if stop.cancelled:
                         raise UpdateCanceled(f"{call.name} of {call.stack} was canceled") from error
@@ -301,35 +301,35 @@ class AutomationApiEngine:
                         raise
                 time.sleep(_LOCK_POLL_SECONDS)
 
-    def _preview(self, call: Call) -> Tally:
+    def _preview(self, call: OperationRequest) -> EventCollector:
         """Preview the stack. One that does not exist gets a temporary backend, to leave no trace of it."""
         with self._running.stoppable(call.options.cancellation) as stop, ExitStack() as stack:
             url = self._url
             if self._storage.load(call.stack) is None:
                 url = f"file://{stack.enter_context(self._home.scratch())}"
-            return self._carried_out(call, url, stop)
+            return self._run_operation(call, url, stop)
 
     def _command(self, stack: StackRef, *args: str, what: str, salt: str | None = None) -> CommandResult:
         """Run another command of the CLI, on the stack. Raises EngineError."""
         with (
-            self._turns.taken(stack),
+            self._stack_mutexes.taken(stack),
             self._running.stoppable(None) as stop,
             self._home.folder(stack, {}, {}, salt) as folder,
         ):
             return self._run(stack, args, what, folder, self._url, stop)
 
-    def _carried_out(self, call: Call, url: str, stop: Cancellation) -> Tally:
+    def _run_operation(self, call: OperationRequest, url: str, stop: Cancellation) -> EventCollector:
         if call.expect is not None:
-            cli.check(self._storage, call.stack, call.expect)
+            cli.check_version(self._storage, call.stack, call.expect)
         with self._home.folder(call.stack, call.config or {}, call.secret_config or {}) as folder:
             if url != self._url or self._storage.load(call.stack) is None:
                 self._run(call.stack, ("stack", "init", "--no-select"), "creation", folder, url, stop)
-            return self._ordered(call, self._order(call, folder, url), stop)
+            return self._run_in_worker(call, self._build_request(call, folder, url), stop)
 
-    def _order(self, call: Call, folder: str, url: str) -> Order:
+    def _build_request(self, call: OperationRequest, folder: str, url: str) -> WorkerRequest:
         options, program = call.options, call.program
         if program is not None and call.expect is not None:
-            program = cli.Expecting(program, self._url, call.stack, call.expect)
+            program = cli.VersionCheckedProgram(program, self._url, call.stack, call.expect)
         arguments = {
             "message": call.message,
             "parallel": options.parallel or self._parallel,
@@ -338,7 +338,7 @@ class AutomationApiEngine:
             "target_dependents": options.target_dependents and bool(options.targets),
             **call.arguments,
         }
-        return Order(
+        return WorkerRequest(
             operation=call.operation,
             stack=call.stack.full_name,
             work_dir=folder,
@@ -348,28 +348,30 @@ class AutomationApiEngine:
             flags=call.flags,
         )
 
-    def _ordered(self, call: Call, order: Order, stop: Cancellation) -> Tally:
-        tally = Tally(call.on_event)
+    def _run_in_worker(
+        self, call: OperationRequest, request: WorkerRequest, stop: Cancellation
+    ) -> EventCollector:
+        collector = EventCollector(call.on_event)
         try:
-            self._workers(order, tally.take, stop)
-        except CarrierLost:
+            self._workers(request, collector.record, stop)
+        except WorkerDied:
             # The CLI may have ended without releasing its lock: remove the locks of dead processes.
             self._storage.cancel_abandoned(call.stack, math.inf)
             raise
         except CommandError as error:
-            moved = None if call.expect is None else cli.moved(tally.diagnostics)
-            raise moved or cli.failed(
+            moved = None if call.expect is None else cli.parse_stack_moved(collector.diagnostics)
+            raise moved or cli.translate_update_error(
                 error,
                 call.name,
                 str(call.stack),
-                tally.diagnostics,
+                collector.diagnostics,
                 canceled=stop.cancelled,
                 terminated=stop.terminated,
             ) from error
         if stop.cancelled:
             # The CLI reports success if it stopped between two waves of deletions.
-            raise UpdateCanceled(f"{call.name} of {call.stack} was canceled", tally.diagnostics)
-        return tally
+            raise UpdateCanceled(f"{call.name} of {call.stack} was canceled", collector.diagnostics)
+        return collector
 
     def _run(
         self, stack: StackRef, args: tuple[str, ...], what: str, folder: str, url: str, stop: Cancellation
@@ -378,7 +380,7 @@ class AutomationApiEngine:
         try:
             return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
         except CommandError as error:
-            raise cli.translated(error, what, str(stack)) from error
+            raise cli.translate_error(error, what, str(stack)) from error
 
     def _environment(self, url: str) -> dict[str, str]:
         # The current variables of this process: a worker has those from the time of its start.
@@ -390,28 +392,28 @@ class AutomationApiEngine:
             "PULUMI_SKIP_UPDATE_CHECK": "true",
         }
 
-    def _changed(self, call: Call) -> UpdateResult:
+    def _run_update(self, call: OperationRequest) -> UpdateResult:
         started = time.monotonic()
-        tally = self._change(call)
-        found = self._reader.outputs(call.stack)
+        collector = self._run_with_lock(call)
+        outputs = self._reader.outputs(call.stack)
         return UpdateResult(
-            outputs=found.values,
-            changes=tally.changes,
+            outputs=outputs.values,
+            changes=collector.changes,
             duration_seconds=time.monotonic() - started,
-            version=cli.version_in(self._storage, call.stack),
-            secret_names=found.secret_names,
-            steps=tally.steps,
+            version=cli.stored_version(self._storage, call.stack),
+            secret_names=outputs.secret_names,
+            steps=collector.steps,
         )
 
-    def _require(self, stack: StackRef) -> None:
+    def _require_stack(self, stack: StackRef) -> None:
         if self._storage.load(stack) is None:
             raise StackNotFound(f"no stack named {stack.name!r} found in project {stack.project!r}")
 
 
-def _address(backend: Backend, given: str) -> str:
+def _prepare_backend_url(backend: Backend, url: str) -> str:
     """Return a backend's URL for the CLI; create its folder, which the CLI requires."""
     if not isinstance(backend, FileBackend):
-        return given
+        return url
     try:
         Path(backend.url.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
     except OSError as error:
@@ -419,15 +421,15 @@ def _address(backend: Backend, given: str) -> str:
     return backend.url
 
 
-def _nothing() -> None:
+def _empty_program() -> None:
     """Declare nothing: a program for operations that need one and have none."""
 
 
-def _chosen(options: Options) -> dict[str, Any]:
-    return {**_excluded(options), "replace": list(options.replace), "refresh": options.refresh}
+def _selection_arguments(options: Options) -> dict[str, Any]:
+    return {**_exclude_arguments(options), "replace": list(options.replace), "refresh": options.refresh}
 
 
-def _excluded(options: Options) -> dict[str, Any]:
+def _exclude_arguments(options: Options) -> dict[str, Any]:
     return {
         "exclude": list(options.excludes),
         "exclude_dependents": options.exclude_dependents and bool(options.excludes),

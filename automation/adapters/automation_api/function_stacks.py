@@ -1,4 +1,4 @@
-"""Functions' stacks as Pulumi's own engine updates them, with its locks and errors."""
+"""Updates function stacks with the Pulumi engine, and handles its locks and errors."""
 
 import contextlib
 import logging
@@ -10,9 +10,9 @@ from typing import Any, Concatenate, Final, ParamSpec
 from automation.adapters.automation_api.engine import AutomationApiEngine
 from automation.errors import DeployFailed
 from automation.function_stacks.checkpoint import Checkpoint
-from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translated
+from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translate_errors
 from automation.functions.plans import Difference, Step
-from automation.ports import Listed, Snapshot, StackMoved
+from automation.ports import Snapshot, StackEntry, StackMoved
 from components.declarations import Program
 from components.kubernetes_objects import declare
 from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed, UpdateResult
@@ -27,13 +27,13 @@ _Arguments = ParamSpec("_Arguments")
 
 _LOG: Final = logging.getLogger(__name__)
 
-_BUILDS: Final = ("**kubernetes:batch/v1:Job::**",)
+_BUILD_JOB_URNS: Final = ("**kubernetes:batch/v1:Job::**",)
 """URNs of build Jobs, which expire by themselves: a restored Job would build again."""
 
-_EVERYTHING: Final = ("**",)
+_ALL_URNS: Final = ("**",)
 """URNs of all resources."""
 
-_TAKING_OVER: Final = {"kubernetes:enablePatchForce": "true"}
+_FORCE_PATCH_CONFIG: Final = {"kubernetes:enablePatchForce": "true"}
 """A manual change of a field also changes its owner. Restoring the field takes the ownership back."""
 
 
@@ -46,7 +46,7 @@ class AutomationApiStacks:
         self._config = config
 
     def outputs(self, stack: str) -> Snapshot:
-        with _translated(stack):
+        with _translate_errors(stack):
             ref = self._ref(stack)
             snapshot = Checkpoint(ref, self._config, self._engine.checkpoint(ref)).snapshot()
         # Pulumi's `up` does not clear what marks an update as unfinished, so repeating it would never end.
@@ -55,62 +55,64 @@ class AutomationApiStacks:
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
     ) -> Snapshot:
-        options = Options(refresh=True, excludes=_BUILDS) if restore else Options()
-        config = {**self._config, **_TAKING_OVER} if restore else self._config
+        options = Options(refresh=True, excludes=_BUILD_JOB_URNS) if restore else Options()
+        config = {**self._config, **_FORCE_PATCH_CONFIG} if restore else self._config
         return self._up(stack, program, config=config, expect=expect, message=message, options=options)
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        program, options = Program(outputs=outputs), Options(excludes=_EVERYTHING)
+        program, options = Program(outputs=outputs), Options(excludes=_ALL_URNS)
         return self._up(stack, program, config=self._config, expect=expect, message=message, options=options)
 
     def withdraw(
         self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
     ) -> Snapshot:
         options = Options(targets=(f"**{resource_type}::**",))
-        with _translated(stack):
-            result = self._in_turn(
+        with _translate_errors(stack):
+            result = self._run_with_lock_recovery(
                 self._engine.destroy, self._ref(stack), config=self._config, expect=expect, options=options
             )
         return self.record(stack, outputs, expect=result.version, message=message)
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
-        announced: list[Mapping[str, Any]] = []
+        step_events: list[Mapping[str, Any]] = []
 
-        def note(event: dict[str, Any]) -> None:
+        def collect(event: dict[str, Any]) -> None:
             if "resourcePreEvent" in event:
-                announced.append(event["resourcePreEvent"]["metadata"])
+                step_events.append(event["resourcePreEvent"]["metadata"])
 
-        with _translated(stack):
+        with _translate_errors(stack):
             self._engine.preview(
-                self._ref(stack), partial(declare, program), config=self._config, on_event=note
+                self._ref(stack), partial(declare, program), config=self._config, on_event=collect
             )
-        return tuple(step(metadata) for metadata in announced if counts(metadata))
+        return tuple(to_plan_step(metadata) for metadata in step_events if is_shown_in_plan(metadata))
 
     def drift(self, stack: str) -> tuple[Step, ...]:
-        found: list[Mapping[str, Any]] = []
+        step_events: list[Mapping[str, Any]] = []
 
-        def note(event: dict[str, Any]) -> None:
+        def collect(event: dict[str, Any]) -> None:
             # A refresh announces all reads in the same way. Its results are in the events at their end.
             if "resOutputsEvent" in event:
-                found.append(event["resOutputsEvent"]["metadata"])
+                step_events.append(event["resOutputsEvent"]["metadata"])
 
-        options = Options(preview_only=True, excludes=_BUILDS)
-        with _translated(stack):
-            self._engine.refresh(self._ref(stack), config=self._config, on_event=note, options=options)
-        return tuple(step(metadata) for metadata in found if counts(metadata))
+        options = Options(preview_only=True, excludes=_BUILD_JOB_URNS)
+        with _translate_errors(stack):
+            self._engine.refresh(self._ref(stack), config=self._config, on_event=collect, options=options)
+        return tuple(to_plan_step(metadata) for metadata in step_events if is_shown_in_plan(metadata))
 
     def remove(self, stack: str, *, expect: str) -> None:
-        with _translated(stack), contextlib.suppress(StackNotFound):
-            self._in_turn(self._engine.destroy, self._ref(stack), config=self._config, expect=expect)
+        with _translate_errors(stack), contextlib.suppress(StackNotFound):
+            self._run_with_lock_recovery(
+                self._engine.destroy, self._ref(stack), config=self._config, expect=expect
+            )
             self._engine.remove(self._ref(stack))
 
-    def listed(self, prefix: str = "", after: str = "") -> Iterator[Listed]:
-        with _translated("*"):
-            for one in self._engine.listed(self._project, prefix, after):
-                yield Listed(one.name, one.mark)
+    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
+        with _translate_errors("*"):
+            for entry in self._engine.listed(self._project, prefix, after):
+                yield StackEntry(entry.name, entry.mark)
 
     def check(self) -> None:
-        with _translated("*"):
+        with _translate_errors("*"):
             self._engine.check()
 
     def is_unsafe(self) -> bool:
@@ -121,11 +123,13 @@ class AutomationApiStacks:
         self._engine.close(grace_seconds)
 
     def _up(self, stack: str, program: Program, **arguments: Any) -> Snapshot:
-        with _translated(stack):
-            result = self._in_turn(self._engine.up, self._ref(stack), partial(declare, program), **arguments)
+        with _translate_errors(stack):
+            result = self._run_with_lock_recovery(
+                self._engine.up, self._ref(stack), partial(declare, program), **arguments
+            )
         return Snapshot(outputs=result.outputs, version=result.version)
 
-    def _in_turn(
+    def _run_with_lock_recovery(
         self,
         operation: Callable[Concatenate[StackRef, _Arguments], UpdateResult],
         stack: StackRef,
@@ -148,33 +152,33 @@ class AutomationApiStacks:
 
 
 @contextlib.contextmanager
-def _translated(stack: str) -> Iterator[None]:
-    with translated(stack):
+def _translate_errors(stack: str) -> Iterator[None]:
+    with translate_errors(stack):
         try:
             yield
         except EngineStackMoved as error:
             raise StackMoved(f"stack {stack} was modified concurrently by another process") from error
         except UpdateFailed as error:
-            said = f"the update of stack {stack} failed"
-            reason = ": ".join((said, *error.diagnostics[:1]))
-            raise DeployFailed(reason, details=error.diagnostics, public=said) from error
+            summary = f"the update of stack {stack} failed"
+            reason = ": ".join((summary, *error.diagnostics[:1]))
+            raise DeployFailed(reason, details=error.diagnostics, public=summary) from error
 
 
 # Converts an engine's step events to the steps of our plans.
 
 _UNCHANGED: Final = frozenset({"same", "read", "refresh"})
-_OWN: Final = "pulumi:"
-"""Type prefix of stacks and providers, which are no objects in a cluster."""
+_PULUMI_TYPE_PREFIX: Final = "pulumi:"
+"""Type prefix of stacks and providers, which are not cluster objects."""
 
 
-def counts(metadata: Mapping[str, Any]) -> bool:
+def is_shown_in_plan(metadata: Mapping[str, Any]) -> bool:
     """Return whether a plan shows a step: a replacement once, components and providers not at all."""
     state = metadata["new"] or metadata["old"]
-    of_program = bool(state.get("custom")) and not metadata["type"].startswith(_OWN)
-    return of_program and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED
+    is_program_resource = bool(state.get("custom")) and not metadata["type"].startswith(_PULUMI_TYPE_PREFIX)
+    return is_program_resource and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED
 
 
-def step(metadata: Mapping[str, Any]) -> Step:
+def to_plan_step(metadata: Mapping[str, Any]) -> Step:
     """Return a step with all details that a plan shows."""
     old, new = metadata["old"] or {}, metadata["new"] or {}
     return Step(
@@ -184,25 +188,28 @@ def step(metadata: Mapping[str, Any]) -> Step:
         id=str(old.get("id") or ""),
         reason=reason(metadata),
         differences=tuple(map(_difference, changes(metadata))),
-        before=_plain(old.get("inputs") or {}),
-        after=_plain(new.get("inputs") or {}),
+        before=_to_readable_json(old.get("inputs") or {}),
+        after=_to_readable_json(new.get("inputs") or {}),
     )
 
 
 def _difference(change: Change) -> Difference:
     return Difference(
-        path=change.path, before=_plain(change.old), after=_plain(change.new), replaces=change.replaces
+        path=change.path,
+        before=_to_readable_json(change.old),
+        after=_to_readable_json(change.new),
+        replaces=change.replaces,
     )
 
 
-def _plain(value: Any) -> Any:
+def _to_readable_json(value: Any) -> Any:
     """Return a value of an engine event as readable JSON, with placeholders for secret and unknown values."""
     if value is ABSENT:
         return None
     if isinstance(value, Mapping):
         if SIGNATURE in value:
             return "[secret]" if value[SIGNATURE] == SECRET else "[special]"
-        return {key: _plain(item) for key, item in value.items() if not str(key).startswith("__")}
+        return {key: _to_readable_json(item) for key, item in value.items() if not str(key).startswith("__")}
     if isinstance(value, list):
-        return [_plain(item) for item in value]
+        return [_to_readable_json(item) for item in value]
     return "[unknown]" if isinstance(value, str) and value in UNKNOWN_TEXTS else value

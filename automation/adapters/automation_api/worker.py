@@ -33,7 +33,7 @@ from pulumi.automation._stack import StackInitMode
 from pulumi.automation.errors import CommandError
 from pulumi.runtime.proto import events_pb2_grpc
 
-from automation.adapters.automation_api.cli import StoppableCommand, end_session, inherited_environment
+from automation.adapters.automation_api.cli import StoppableCommand, inherited_environment, kill_session
 from engine.cancellation import Cancellation
 from engine.errors import EngineError
 from engine.protocol import Program
@@ -41,15 +41,15 @@ from engine.reporting.events import EventSink
 
 # Runs one operation with the CLI, through the Automation API's Stack.
 #
-# Its input is an `Order`, its output are Pulumi's engine events, and it raises CommandError if the CLI fails.
-# Apart from the program, an order is plain data, so that another process can carry it out.
+# The input is a `WorkerRequest` and the output is Pulumi's engine events. Raises CommandError if the CLI
+# fails. Except for the program, a request is plain data, so another process can run it.
 
 _LAST_EVENTS_SECONDS: Final = 5.0
 """Maximum wait for the remaining events of a CLI that has ended."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Order:
+class WorkerRequest:
     """An operation's name, its stack, and its arguments for the Automation API."""
 
     operation: str
@@ -67,24 +67,26 @@ class Order:
     """CLI flags for which the Automation API has no argument."""
 
 
-class CarrierLost(EngineError):
-    """The process of an order has died. Its CLI was stopped, and may not have released its lock."""
+class WorkerDied(EngineError):
+    """The worker process died. Its CLI was stopped and may not have released its lock."""
 
 
-def carry_out(order: Order, command: PulumiCommand, on_event: EventSink, cancellation: Cancellation) -> None:
-    """Carry out the order, in a worker process. Raises CommandError."""
+def run_request(
+    request: WorkerRequest, command: PulumiCommand, on_event: EventSink, cancellation: Cancellation
+) -> None:
+    """Run the request in a worker process. Raises CommandError."""
     workspace = _Workspace(
-        work_dir=order.work_dir,
-        env_vars=order.environment,
+        work_dir=request.work_dir,
+        env_vars=request.environment,
         pulumi_command=StoppableCommand(command, cancellation, own_session=False),
     )
-    stack = _Stack(order, workspace, on_event)
-    program = {} if order.program is None else {"program": order.program}
-    operation = getattr(stack, order.operation)
-    operation(on_event=_unused, color="never", suppress_progress=True, **program, **order.arguments)
+    stack = _Stack(request, workspace, on_event)
+    program = {} if request.program is None else {"program": request.program}
+    operation = getattr(stack, request.operation)
+    operation(on_event=_ignore_event, color="never", suppress_progress=True, **program, **request.arguments)
 
 
-def _unused(_: Any) -> None:
+def _ignore_event(_: Any) -> None:
     """Ignore the SDK's form of an event; `_Stack` receives the original events."""
 
 
@@ -102,9 +104,9 @@ class _Stack(Stack):
     reads them from the state.
     """
 
-    def __init__(self, order: Order, workspace: LocalWorkspace, on_event: EventSink) -> None:
-        super().__init__(order.stack, workspace, StackInitMode.SELECT)
-        self._order = order
+    def __init__(self, request: WorkerRequest, workspace: LocalWorkspace, on_event: EventSink) -> None:
+        super().__init__(request.stack, workspace, StackInitMode.SELECT)
+        self._request = request
         self._events = _Events(on_event)
 
     def outputs(self) -> OutputMap:
@@ -113,7 +115,7 @@ class _Stack(Stack):
 
     def info(self, show_secrets: bool = True) -> UpdateSummary:
         """Leave the history to the caller."""
-        return UpdateSummary(self._order.operation, None, "", {}, {}, "succeeded")  # type: ignore[arg-type]
+        return UpdateSummary(self._request.operation, None, "", {}, {}, "succeeded")  # type: ignore[arg-type]
 
     def _setup_event_log(self, command: str, on_event: OnEvent, pulumi_version: str) -> Any:
         self._events.summary = on_event
@@ -127,7 +129,7 @@ class _Stack(Stack):
         self, args: list[str], on_output: OnOutput | None = None, on_error: OnOutput | None = None
     ) -> CommandResult:
         try:
-            return super()._run_pulumi_cmd_sync([*args, *self._order.flags], on_output, on_error)
+            return super()._run_pulumi_cmd_sync([*args, *self._request.flags], on_output, on_error)
         finally:
             self._events.wait()
 
@@ -139,39 +141,39 @@ class _Events(events_pb2_grpc.EventsServicer):
         self.summary: OnEvent | None = None
         """Receives the summary in the SDK's form."""
         self._on_event = on_event
-        self._begun = False
+        self._started = False
         self._ended = threading.Event()
 
     def wait(self) -> None:
         """Return once the last event was passed on; at once if the CLI has ended and sent none."""
-        if self._begun:
+        if self._started:
             self._ended.wait(_LAST_EVENTS_SECONDS)
 
     def StreamEvents(self, request_iterator: Iterator[Any], context: Any) -> Any:  # noqa: N802 - gRPC's name
         """Pass each event on; see Pulumi's events.proto."""
-        self._begun = True
+        self._started = True
         try:
             for request in request_iterator:
-                self._take(json.loads(request.event))
+                self._forward(json.loads(request.event))
         finally:
             self._ended.set()
         return empty_pb2.Empty()
 
-    def _take(self, event: dict[str, Any]) -> None:
+    def _forward(self, event: dict[str, Any]) -> None:
         if "summaryEvent" in event and self.summary is not None:
             self.summary(EngineEvent.from_json(event))
         self._on_event(event)
 
 
-# Serializes an order for a worker process, with its program and the program's closures.
+# Serializes a request for a worker process, including its program and the program's closures.
 
 
-def pack(order: Order) -> bytes:
-    """Return the order as bytes. Raises EngineError if its program cannot be serialized."""
+def serialize(request: WorkerRequest) -> bytes:
+    """Serialize the request. Raises EngineError if its program cannot be serialized."""
     buffer = io.BytesIO()
     try:
         # `recurse` includes only the globals that a function uses, not all of its module's.
-        _Pickler(buffer, recurse=True).dump(order)
+        _Pickler(buffer, recurse=True).dump(request)
     except Exception as error:  # dill raises what the objects' own methods raise
         raise EngineError(
             f"cannot send the program to the worker process: {error}. The program must be a function of "
@@ -180,10 +182,10 @@ def pack(order: Order) -> bytes:
     return buffer.getvalue()
 
 
-def unpack(parcel: bytes) -> Order:
-    """Return the order from the bytes that our own parent process packed."""
-    order: Order = dill.loads(parcel)  # noqa: S301
-    return order
+def deserialize(payload: bytes) -> WorkerRequest:
+    """Deserialize a request from the parent process."""
+    request: WorkerRequest = dill.loads(payload)  # noqa: S301
+    return request
 
 
 class _Pickler(dill.Pickler):  # type: ignore[misc]
@@ -196,7 +198,7 @@ class _Pickler(dill.Pickler):  # type: ignore[misc]
     def reducer_override(self, obj: Any) -> Any:
         """Return how to serialize a class with an importable name; leave all else to dill."""
         if isinstance(obj, type) and _is_importable(obj):
-            return _named, (obj.__module__, obj.__qualname__)
+            return _import_by_name, (obj.__module__, obj.__qualname__)
         return NotImplemented
 
 
@@ -205,40 +207,40 @@ def _is_importable(obj: type) -> bool:
     if module in ("__main__", "builtins"):
         return False
     try:
-        return _named(module, obj.__qualname__) is obj
+        return _import_by_name(module, obj.__qualname__) is obj
     except (ImportError, AttributeError):
         return False
 
 
-def _named(module: str, name: str) -> Any:
+def _import_by_name(module: str, name: str) -> Any:
     if module not in sys.modules:
         __import__(module)
     return functools.reduce(getattr, name.split("."), sys.modules[module])
 
 
 CANCEL, TERMINATE = "cancel", "terminate"
-"""Messages to the worker that may follow an order."""
+"""Messages to the worker that may follow a request."""
 EVENT, DONE, FAILED, BROKEN = "event", "done", "failed", "broken"
 """Messages from the worker: any number of events, then one of the others."""
 
 
-# Worker process that carries out orders, one after the other. `_Process` starts it.
+# Worker process that runs requests sequentially. `_Process` starts it.
 #
-# The Automation API runs an inline program in the process that calls it, with side effects. After a failed
-# update its event loop and thread stay for good. It changes the SDK's log levels for the whole process.
-# Concurrent programs share one interpreter, and threads of a program see the name of the stack that started
-# last. So each program runs in a worker. A fork would not do: threads of the parent may hold locks.
+# The Automation API runs an inline program in the calling process, with side effects. A failed update leaks
+# its event loop and thread. It changes the SDK's log levels for the whole process. Concurrent programs share
+# one interpreter, and a program's threads see the name of the stack that started last. Each program therefore
+# runs in a worker. Forking is not safe, because threads of the parent may hold locks.
 
 
 class Worker:
-    """Carries out the orders from a connection and sends the results back, until it is closed."""
+    """Runs the requests from a connection and sends back the results."""
 
     def __init__(self, connection: "Connection[Any, Any]") -> None:
         self._connection = connection
         self._sending = threading.Lock()
 
     def serve(self) -> None:
-        """Take orders until the connection is closed; a running operation is then cancelled."""
+        """Serve requests until the connection closes, then cancel any running operation."""
         cancellation, thread = Cancellation(), threading.Thread()
         while True:
             try:
@@ -255,12 +257,12 @@ class Worker:
             else:
                 cancellation = Cancellation()
                 # In another thread, because this one waits for requests to stop.
-                thread = threading.Thread(target=self._take, args=(*message, cancellation))
+                thread = threading.Thread(target=self._handle, args=(*message, cancellation))
                 thread.start()
 
-    def _take(self, parcel: bytes, command: PulumiCommand, cancellation: Cancellation) -> None:
+    def _handle(self, payload: bytes, command: PulumiCommand, cancellation: Cancellation) -> None:
         try:
-            carry_out(unpack(parcel), command, lambda event: self._send(EVENT, event), cancellation)
+            run_request(deserialize(payload), command, lambda event: self._send(EVENT, event), cancellation)
         except CommandError as error:
             self._send(FAILED, type(error), str(error))
         # Top level of this process: the parent waits for a message, whatever the error is.
@@ -282,7 +284,7 @@ def main(descriptor: int) -> None:
     os._exit(0)
 
 
-# Pool of worker processes: one for each concurrent order, reused until a failure.
+# Pool of worker processes. Each concurrent request has a worker, which is reused until it fails.
 
 MAX_IDLE: Final = 8
 """Maximum number of idle workers; each holds the SDKs that its programs imported (some 100 MB)."""
@@ -290,72 +292,75 @@ _END_SECONDS: Final = 10.0
 
 
 class Workers:
-    """Thread-safe. Starting a worker takes some 0.5 s of CPU; its first order imports SDKs."""
+    """A thread-safe worker pool.
+
+    Starting a worker takes about 0.5 s of CPU time. Its first request imports the SDKs.
+    """
 
     def __init__(self, command: PulumiCommand) -> None:
         self.command = command
         self._idle: list[_Process] = []
         self._lock = threading.Lock()
 
-    def __call__(self, order: Order, on_event: EventSink, cancellation: Cancellation) -> None:
-        """Carry out the order in a worker. Raises CommandError, or EngineError if the worker failed.
+    def __call__(self, order: WorkerRequest, on_event: EventSink, cancellation: Cancellation) -> None:
+        """Run the request in a worker. Raises CommandError, or EngineError if the worker failed.
 
-        A worker is not used again after a failure: the SDK leaves threads and event loops behind.
+        A worker is not reused after a failure, because the SDK leaks threads and event loops.
         """
-        packed = pack(order)
-        process = self._taken()
+        payload = serialize(order)
+        process = self._acquire()
         try:
-            process.carry_out((packed, self.command), on_event, cancellation)
+            process.run((payload, self.command), on_event, cancellation)
         except BaseException:
-            process.end()
+            process.shut_down()
             raise
-        self._give_back(process)
+        self._release(process)
 
     def close(self) -> None:
         """End the idle workers."""
         with self._lock:
             idle, self._idle = self._idle, []
         for process in idle:
-            process.end()
+            process.shut_down()
 
-    def _taken(self) -> "_Process":
+    def _acquire(self) -> "_Process":
         with self._lock:
             if self._idle:
                 return self._idle.pop()
         return _Process()
 
-    def _give_back(self, process: "_Process") -> None:
+    def _release(self, process: "_Process") -> None:
         with self._lock:
             if len(self._idle) < MAX_IDLE:
                 self._idle.append(process)
                 return
-        process.end()
+        process.shut_down()
 
 
 class _Process:
     """One worker and the connection to it."""
 
     def __init__(self) -> None:
-        self._connection, theirs = Pipe()
-        with theirs:
+        self._connection, child_connection = Pipe()
+        with child_connection:
             self._process = subprocess.Popen(
-                [sys.executable, "-c", f"from {__name__} import main; main({theirs.fileno()})"],
+                [sys.executable, "-c", f"from {__name__} import main; main({child_connection.fileno()})"],
                 stdin=subprocess.DEVNULL,
-                pass_fds=[theirs.fileno()],
+                pass_fds=[child_connection.fileno()],
                 env={**inherited_environment(), "PYTHONPATH": _import_path()},
                 start_new_session=True,
             )
 
-    def carry_out(self, order: tuple[Any, ...], on_event: EventSink, cancellation: Cancellation) -> None:
-        """Send the order, pass its events on, and return or raise its result."""
-        self._send(order)
+    def run(self, request: tuple[Any, ...], on_event: EventSink, cancellation: Cancellation) -> None:
+        """Send the request, forward its events, and raise its error if it fails."""
+        self._send(request)
 
         def stop() -> None:
             self._send(TERMINATE if cancellation.terminated else CANCEL)
 
         with cancellation.heard_by(stop):
             while True:
-                kind, *content = self._answer()
+                kind, *content = self._receive()
                 if kind == EVENT:
                     on_event(*content)
                 elif kind == FAILED:
@@ -366,8 +371,8 @@ class _Process:
                 else:
                     return
 
-    def end(self) -> None:
-        """Let the worker end; kill it if it still runs after 10 seconds."""
+    def shut_down(self) -> None:
+        """Ask the worker to exit, and kill it after 10 seconds."""
         self._connection.close()
         try:
             self._process.wait(_END_SECONDS)
@@ -376,16 +381,16 @@ class _Process:
             self._process.wait()
 
     def _send(self, message: Any) -> None:
-        with contextlib.suppress(OSError):  # the worker has ended; `_answer` raises the error
+        with contextlib.suppress(OSError):  # the worker has exited; `_receive` raises the error
             self._connection.send(message)
 
-    def _answer(self) -> Any:
+    def _receive(self) -> Any:
         try:
             return self._connection.recv()
         except (EOFError, OSError) as error:
             status = self._process.wait()
-            end_session(self._process.pid)
-            raise CarrierLost(
+            kill_session(self._process.pid)
+            raise WorkerDied(
                 f"the worker process exited with status {status} before the operation finished; the "
                 "changes that the CLI made are recorded in the state. Check whether the program exits "
                 "the process"

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from moto.core.authorization import ActionAuthenticatorMixin
 
 from automation.adapters.s3 import S3Store
-from automation.ports import Source
+from automation.ports import ObjectLocation
 from automation.settings import AutomationSettings
 from components import naming
 from components.settings.storage import StorageSettings
@@ -129,7 +129,7 @@ def test_the_services_own_storage_and_states_need_no_more_than_its_role(
     store = S3Store(settings)
     states = open_backend(f"s3://{STATES}?region={REGION}&endpoint={cloud.address}&s3ForcePathStyle=true")
 
-    assert store.read(Source(bucket=CODE, key="global/parser/p1/")) == {"parser.py": b"x"}
+    assert store.load(ObjectLocation(bucket=CODE, key="global/parser/p1/")) == {"parser.py": b"x"}
     store.put_context(CONTEXT_KEY, io.BytesIO(b"archive"))
     states.write("a/b.json", b"{}")
     states.copy("a/b.json", "a/c.json")

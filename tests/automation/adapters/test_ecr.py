@@ -7,8 +7,8 @@ import pytest
 
 from automation.adapters import registries
 from automation.errors import DependencyUnavailable
-from automation.ports import suffix
-from automation.source.image_layers import Pushed
+from automation.ports import tag_suffix
+from automation.source.image_layers import PushedImage
 from components.settings.registry import RegistrySettings
 from components.settings.storage import StorageSettings
 from tests import emulated_aws
@@ -84,10 +84,13 @@ def test_ecr_is_never_asked_with_another_storages_key(
 def test_missing_repositories_are_made_with_the_environments_policies_and_keep_their_tags(cloud, closed):
     destination, image = closed(ecr(retention_days=30)), f"{IMAGES}:t"
     for _ in ("without a repository", "without an image"):
-        assert not destination.is_taken(image)
-        destination.make_ready()
+        assert not destination.is_tag_taken(image)
+        destination.ensure_repositories()
     push(cloud, image)
-    assert (destination.is_taken(image), closed(ecr(immutable=False)).is_taken(image)) == (True, False)
+    assert (destination.is_tag_taken(image), closed(ecr(immutable=False)).is_tag_taken(image)) == (
+        True,
+        False,
+    )
     for name, tags, days in (("knative-lambdas", "IMMUTABLE", 30), ("kaniko-cache", "MUTABLE", 3)):
         found = repositories(cloud)[name]
         assert found["imageTagMutability"] == tags
@@ -98,7 +101,7 @@ def test_missing_repositories_are_made_with_the_environments_policies_and_keep_t
 
 def test_an_existing_repository_is_not_changed(cloud, closed):
     cloud.create_repository(repositoryName="knative-lambdas", imageTagMutability="MUTABLE")
-    closed(ecr()).make_ready()
+    closed(ecr()).ensure_repositories()
     assert repositories(cloud)["knative-lambdas"]["imageTagMutability"] == "MUTABLE"
     with pytest.raises(cloud.exceptions.LifecyclePolicyNotFoundException):
         cloud.get_lifecycle_policy(repositoryName="knative-lambdas")
@@ -107,19 +110,19 @@ def test_an_existing_repository_is_not_changed(cloud, closed):
 @cases("ghcr.io", "localhost:5001", f"{REGISTRY}.evil.test")
 def test_a_registry_other_than_ecr_needs_no_repository(registry, between):
     other = registries.create(settings(environment="local", registry=registry))
-    other.make_ready()
-    assert (other.is_taken(f"{registry}/knative-lambdas:t"), between.requests) == (False, [])
+    other.ensure_repositories()
+    assert (other.is_tag_taken(f"{registry}/knative-lambdas:t"), between.requests) == (False, [])
 
 
 def test_ecr_says_what_a_tag_stands_for_though_it_throttles_or_breaks_off_at_first(cloud, between, closed):
-    (destination := closed(ecr())).make_ready()
+    (destination := closed(ecr())).ensure_repositories()
     push(cloud, "t")
     (image,) = cloud.describe_images(repositoryName="knative-lambdas")["imageDetails"]
-    pushed = Pushed(digest=image["imageDigest"], image_bytes=image["imageSizeInBytes"])
+    pushed = PushedImage(digest=image["imageDigest"], image_bytes=image["imageSizeInBytes"])
     for how in (between.say(400, THROTTLED), between.drop):
         between.fail("POST", "/", how, times=2)
         assert destination.find(f"{IMAGES}:t") == pushed
-    assert destination.find(f"{IMAGES}:absent") == Pushed(digest="", image_bytes=None)
+    assert destination.find(f"{IMAGES}:absent") == PushedImage(digest="", image_bytes=None)
     known = {f"{IMAGES}:t": True, f"{IMAGES}@{DIGEST}": False, "ghcr.io/a/b:t": None}
     assert {image: destination.has(image) for image in known} == known
     between.fail("POST", "/", between.say(400, DENIED))
@@ -130,14 +133,14 @@ def test_ecr_says_what_a_tag_stands_for_though_it_throttles_or_breaks_off_at_fir
 def test_ecr_that_goes_on_failing_is_a_retryable_error_before_the_build(how, problem, between, closed):
     between.fail("POST", "/", how(between))
     with refused(problem, DependencyUnavailable):
-        closed(ecr()).make_ready()
+        closed(ecr()).ensure_repositories()
 
 
 def test_a_repository_that_may_not_be_made_is_an_error_about_that_right_alone(between, closed, caplog):
     between.fail("POST", "/", between.say(400, b'{"__type": "RepositoryNotFoundException"}'), times=1)
     between.fail("POST", "/", between.say(400, DENIED))
     with refused("grant ecr:CreateRepository to the control plane's role", DependencyUnavailable):
-        closed(ecr()).make_ready()
+        closed(ecr()).ensure_repositories()
     assert "registry lookup failed" not in caplog.messages
 
 
@@ -152,4 +155,4 @@ async def test_a_plan_makes_no_repository_and_content_that_is_built_again_gets_a
     another = approving(world.build_start(force=True), await world.send(dry(world.build_start(force=True))))
     again = await world.send(another)
     assert (again.status, again.fields["content_hash"]) == ("started", started.fields["content_hash"])
-    assert again.fields["image_uri"] == f"{started.fields['image_uri']}-{suffix(another.meta)}"
+    assert again.fields["image_uri"] == f"{started.fields['image_uri']}-{tag_suffix(another.meta)}"

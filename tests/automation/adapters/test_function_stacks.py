@@ -14,7 +14,7 @@ from pulumi_kubernetes.core.v1 import ConfigMap
 from automation.adapters import function_stacks
 from automation.adapters.automation_api import cli
 from automation.adapters.automation_api import function_stacks as pulumi_stacks
-from automation.adapters.automation_api.worker import pack, unpack
+from automation.adapters.automation_api.worker import deserialize, serialize
 from automation.errors import DependencyUnavailable
 from automation.ports import StackMoved
 from components.declarations import Program
@@ -39,13 +39,13 @@ def test_either_engine_finds_what_the_other_has_written_in_a_folder_or_a_bucket(
             other = function_stacks.create(settings(backend_url=url, engine=EMBEDDED))
             engine.check()
             first = engine.up("fn-a", Program(outputs={"name": "a"}), expect="", message="one")
-            assert (other.outputs("fn-a"), [one.name for one in other.listed()]) == (first, ["fn-a"])
+            assert (other.outputs("fn-a"), [one.name for one in other.list_stacks()]) == (first, ["fn-a"])
             with pytest.raises(StackMoved):
                 engine.up("fn-a", Program(outputs={"name": "b"}), expect="", message="late")
             second = engine.record("fn-a", {"name": "c"}, expect=first.version, message="two")
             assert other.outputs("fn-a") == second
             other.remove("fn-a", expect=second.version)
-            assert not list(engine.listed())
+            assert not list(engine.list_stacks())
             engine.close(0)
         with pytest.raises(DependencyUnavailable):
             function_stacks.create(settings(backend_url=s3server.url(address, "nowhere"))).check()
@@ -83,22 +83,24 @@ def said(stderr):
     ("something else", errors.EngineError),
 )
 def test_the_kind_of_an_error_follows_from_its_text(stderr, kind):
-    assert type(cli.translated(said(stderr), "the import", "fn-a")) is kind
+    assert type(cli.translate_error(said(stderr), "the import", "fn-a")) is kind
 
 
 def test_an_update_fails_with_its_first_diagnostic_unless_it_was_canceled():
     told = said("update failed"), "update", "fn-a", ("no such image", "another")
-    failed, canceled = (cli.failed(*told, canceled=one, terminated=False) for one in (False, True))
+    failed, canceled = (
+        cli.translate_update_error(*told, canceled=one, terminated=False) for one in (False, True)
+    )
     assert (type(failed), type(canceled)) == (errors.UpdateFailed, errors.UpdateCanceled)
     assert str(failed).startswith("update of fn-a failed: no such image")
 
 
 def test_events_add_up_to_errors_without_colours_and_the_changes_of_the_summary():
     texts = {"<{%fg 1%}>no such image<{%reset%}>\n": "error", "slow": "info", "update failed": "error"}
-    tally = cli.Tally((passed_on := []).append)
+    tally = cli.EventCollector((passed_on := []).append)
     for text, severity in texts.items():
-        tally.take({"diagnosticEvent": {"severity": severity, "message": text}})
-    (alone := cli.Tally(None)).take({"summaryEvent": {"resourceChanges": {"create": 2}}})
+        tally.record({"diagnosticEvent": {"severity": severity, "message": text}})
+    (alone := cli.EventCollector(None)).record({"summaryEvent": {"resourceChanges": {"create": 2}}})
     assert (tally.diagnostics, len(passed_on)) == (("no such image",), 3)
     assert (alone.changes, alone.steps) == ({"create": 2}, ())
 
@@ -112,8 +114,15 @@ def step(op="update", kind="kubernetes:core/v1:ConfigMap", logical=True, **input
 
 def test_a_plan_has_the_objects_that_change_once_each_without_secrets():
     others = step("same"), step("create", "pulumi:providers:kubernetes"), step("replace", logical=False)
-    assert [pulumi_stacks.counts(one) for one in (step("create"), *others)] == [True, False, False, False]
-    told = pulumi_stacks.step(step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}}))
+    assert [pulumi_stacks.is_shown_in_plan(one) for one in (step("create"), *others)] == [
+        True,
+        False,
+        False,
+        False,
+    ]
+    told = pulumi_stacks.to_plan_step(
+        step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}})
+    )
     assert (told.name, told.id, told.before) == ("settings", "ns/settings", {})
     assert told.after == {"data": {"mode": "new", "key": "[secret]"}}
 
@@ -121,20 +130,20 @@ def test_a_plan_has_the_objects_that_change_once_each_without_secrets():
 def test_a_stack_that_has_moved_is_found_in_the_clis_diagnostics(tmp_path):
     backend, stack = FileBackend(tmp_path), StackRef("functions", "fn-a")
     version = Engine(backend, {}).up(stack, lambda: pulumi.export("a", 1)).version
-    cli.check(Storage(backend), stack, version)
+    cli.check_version(Storage(backend), stack, version)
     with pytest.raises(errors.StackMoved) as moved:
-        cli.check(Storage(backend), stack, "")
-    assert cli.moved([f"Traceback\nStackMoved: {moved.value}"]).present == version
-    assert cli.moved(["no such image"]) is None
+        cli.check_version(Storage(backend), stack, "")
+    assert cli.parse_stack_moved([f"Traceback\nStackMoved: {moved.value}"]).present == version
+    assert cli.parse_stack_moved(["no such image"]) is None
 
 
 def test_closures_are_packed_with_their_variables_and_classes_by_their_modules_or_refused_with_the_remedy():
     """Packages of an SDK have classes under the names of their modules, where dill does not find them."""
     values, generator = {"a": [1, 2]}, (number for number in range(3))
-    assert unpack(packed := pack(lambda: (values["a"][1], ConfigMap)))() == (2, ConfigMap)
+    assert deserialize(packed := serialize(lambda: (values["a"][1], ConfigMap)))() == (2, ConfigMap)
     assert len(packed) < 10_000
     with refused("cannot send the program to the worker process…plain values", errors.EngineError):
-        pack(lambda: next(generator))
+        serialize(lambda: next(generator))
 
 
 def test_an_engine_that_closes_stops_its_operations_and_neither_it_nor_a_canceled_one_begins():
@@ -143,7 +152,7 @@ def test_an_engine_that_closes_stops_its_operations_and_neither_it_nor_a_cancele
             begun.set()
             return stopped.wait(10)
 
-    running, begun, stopped = cli.Running(), threading.Event(), threading.Event()
+    running, begun, stopped = cli.RunningOperations(), threading.Event(), threading.Event()
     (canceled := Cancellation()).cancel()
     with pytest.raises(errors.UpdateCanceled):
         operate(canceled)

@@ -8,11 +8,11 @@ import pytest
 from urllib3 import HTTPHeaderDict
 
 from automation.adapters import http
-from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, keys_of
-from automation.calls.messages import MAX_ANSWER_BYTES, CallBrokenOff, ResponseWithheld
+from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, fetch_jwks
+from automation.calls.messages import MAX_RESPONSE_BYTES, InvocationInterrupted, ResponseWithheld
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
-from automation.outbox.outbox import Breaker, EventRefused
+from automation.outbox.outbox import CircuitBreaker, EventRejected
 from components.settings.delivery import DeliverySettings
 from tests.automation.environments import settings
 from tests.automation.tables import cases, refused
@@ -22,7 +22,7 @@ from tests.tinyserver import Answer
 MESSAGE = Message(body=b'{"id":"1"}', content_type="application/cloudevents+json")
 
 
-@cases(([301, 401, 404, 429, 500, 503], DependencyUnavailable), ([400, 413, 415, 422], EventRefused))
+@cases(([301, 401, 404, 429, 500, 503], DependencyUnavailable), ([400, 413, 415, 422], EventRejected))
 def test_an_event_or_a_letter_is_refused_for_good_unless_a_retry_may_help(statuses, error, server, closed):
     events, letters = closed(HttpSink(server.url, 5)), closed(HttpDeadLetterSink(server.url, connections=1))
     server.answers = [*map(Answer, (202, *statuses, statuses[-1]))]
@@ -38,7 +38,7 @@ def test_an_event_or_a_letter_is_refused_for_good_unless_a_retry_may_help(status
 
 
 def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, closed, monkeypatch):
-    monkeypatch.setattr(http, "Breaker", partial(Breaker, clock=lambda: times[len(tries)]))
+    monkeypatch.setattr(http, "CircuitBreaker", partial(CircuitBreaker, clock=lambda: times[len(tries)]))
     times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Answer(503)
     webhook = http.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
     closed(webhook.sink)
@@ -92,10 +92,10 @@ def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(sta
 
 
 @cases(
-    (lambda it: it.say(502, b"EOF"), CallBrokenOff, "the gateway returned 502"),
-    (lambda it: it.break_off, CallBrokenOff, "was interrupted"),
+    (lambda it: it.say(502, b"EOF"), InvocationInterrupted, "the gateway returned 502"),
+    (lambda it: it.break_off, InvocationInterrupted, "was interrupted"),
     (
-        lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"),
+        lambda it: it.say(200, bytes(MAX_RESPONSE_BYTES + 1), Ce_Type="t"),
         ResponseWithheld,
         "exceeds the limit of 4194304",
     ),
@@ -126,7 +126,7 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
     hangs_up=(lambda it: it.drop, "closed connection"),
 )
 def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, faults, closed, monkeypatch):
-    monkeypatch.setattr(http, "_LOOK", 30 if why else 0.2)
+    monkeypatch.setattr(http, "_PROBE_TIMEOUT", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
     said = closed(gateway(faults.url)).obstacle(NAME)
     assert (bool(said), why in said) == (bool(why), True)
@@ -160,6 +160,6 @@ def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_exce
         monkeypatch.setenv("https_proxy", f"http://ann:pass@127.0.0.1:{proxy.server_port}")
         monkeypatch.setenv("no_proxy", "near.example.com")
         with refused("403", DependencyUnavailable):
-            keys_of("https://accounts.example.com")
+            fetch_jwks("https://accounts.example.com")
     with http.proxied_pool("https://near.example.com") as pool:
         assert (asked, pool.proxy) == ([("accounts.example.com:443", "Basic YW5uOnBhc3M=")], None)

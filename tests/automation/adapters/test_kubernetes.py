@@ -8,10 +8,10 @@ import pytest
 
 from automation.adapters import kubernetes
 from automation.adapters.observability import PodMetrics
-from automation.calls.subscribers import Said
+from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.periodic_tasks import Place
+from automation.periodic_tasks import Position
 from components.manifests import job_run
 from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
 from components.manifests.metadata import function_labels, platform_labels
@@ -149,16 +149,19 @@ def test_functions_that_take_events_are_listed_with_what_they_say_and_followed(c
     cluster.put("Service", "lambda-acme-silent", of("silent"))
     found, version = subscriptions.all()
     cluster.put("Service", "lambda-acme-later", of("later") | {ON: "true"}, takes)
-    assert found == {FunctionId("acme", "first"): Said(*takes.values())}
-    assert next(subscriptions.changes(version, 10)) == (FunctionId("acme", "later"), Said(*takes.values()))
+    assert found == {FunctionId("acme", "first"): Subscription(*takes.values())}
+    assert next(subscriptions.changes(version, 10)) == (
+        FunctionId("acme", "later"),
+        Subscription(*takes.values()),
+    )
 
 
 def test_each_task_has_a_position_that_all_replicas_know_and_the_slower_of_two_is_refused(cluster):
-    one, other = (cluster.adapter(kubernetes.KubernetesTaskTurns, "logs") for _ in range(2))
-    assert (one.place(), one.move(Place(last="fn-a", at=NOW))) == (Place(), True)
+    one, other = (cluster.adapter(kubernetes.KubernetesTaskCursor, "logs") for _ in range(2))
+    assert (one.place(), one.move(Position(last="fn-a", at=NOW))) == (Position(), True)
     known = other.place()
     assert (known.last, known.at) == ("fn-a", NOW)
-    assert cluster.adapter(kubernetes.KubernetesTaskTurns).place() == Place()
+    assert cluster.adapter(kubernetes.KubernetesTaskCursor).place() == Position()
     assert (other.move(replace(known, last="fn-b")), one.move(replace(known, last="fn-c"))) == (True, False)
     assert one.place().last == "fn-b"
 

@@ -16,7 +16,7 @@ from automation.adapters.observability import Loki, PrometheusCalls, PrometheusH
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs.sources import HOUR, MINUTE
-from automation.rollout_watcher import Calls
+from automation.rollout_watcher import InvocationCounts
 from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
@@ -60,7 +60,7 @@ def loki_with(server, closed, monkeypatch):
 
 @cases(True, False)
 def test_lines_are_in_order_over_pages_wherever_loki_has_their_pod(is_label, loki_with, server, monkeypatch):
-    monkeypatch.setattr(observability, "PAGE", 4)
+    monkeypatch.setattr(observability, "PAGE_SIZE", 4)
     lines = [(1 + number // 3, f"{POD}{number % 2}", f"line {number:02}") for number in range(20)]
     other = (5, "lambda-tp1-parser1-more-00001-deployment-a", "of another function")
     found = list(loki_with([*lines, other], is_label).lines(FUNCTION, 2, 0))
@@ -93,7 +93,7 @@ def test_the_last_lines_are_found_and_with_a_text_those_of_the_minute_before(lok
     minutes = {10: "a", 19: "b", 20.5: "c", 21: "d order-42", 21.1: "e order-42", 40: "f"}
     source = loki_with([(int(at * MINUTE), POD, text) for at, text in minutes.items()])
     assert [line.text for line in source.lines(FUNCTION, 0, 2)] == ["e order-42", "f"]
-    pieces = source.holding(FUNCTION, "order-42", 0, HOUR)
+    pieces = source.search(FUNCTION, "order-42", 0, HOUR)
     assert [[line.text for line in piece] for piece in pieces] == [["c", "d order-42", "e order-42"]]
 
 
@@ -113,13 +113,13 @@ def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_told(login, sent, lok
 )
 def test_metrics_are_read_at_the_port_and_path_in_a_pods_annotations(annotations, place):
     pod = {"metadata": {"annotations": annotations}, "status": {"podIP": "127.1.2.3"}}
-    assert observability.address(pod) == f"http://127.1.2.3:{place}"
+    assert observability.metrics_url(pod) == f"http://127.1.2.3:{place}"
 
 
 def test_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(server, nobody, closed):
     counts = [{"metric": {"status": kind}, "value": [0, n]} for kind, n in (("success", "7"), ("error", "3"))]
     server.answers = [result(*counts), Answer(200, {"status": "error", "error": "too many samples"})]
-    assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == Calls(total=10, failed=3)
+    assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == InvocationCounts(total=10, failed=3)
     for url, problem in (
         (server.url, "too many samples"),
         (nobody, "cannot query Prometheus for the invocations of fn-00001"),
@@ -167,11 +167,11 @@ def prometheus(faults, tmp_path):
 def test_a_real_prometheus_tells_of_a_revisions_calls_and_of_triggers_with_many_events(prometheus, closed):
     def has_scraped():
         with contextlib.suppress(DependencyUnavailable):
-            return ours.calls("fn-00002") == Calls(total=20, failed=3)
+            return ours.calls("fn-00002") == InvocationCounts(total=20, failed=3)
 
     ours, other, wrong = (closed(PrometheusCalls(prometheus, name)) for name in ("ns", "other", 'ns"'))
     wait_for(has_scraped)
-    assert ours.calls("fn-00001") == other.calls("fn-00002") == Calls(total=0, failed=0)
+    assert ours.calls("fn-00001") == other.calls("fn-00002") == InvocationCounts(total=0, failed=0)
     wait_for(ours.backlog)  # of another target, which is scraped at another moment
     assert ours.backlog() == {"lambda-a-slow": 1400}
     with refused("parse error", DependencyUnavailable):

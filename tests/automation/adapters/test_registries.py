@@ -15,10 +15,10 @@ import urllib3
 
 from automation.adapters import code_layer, compiler_cache
 from automation.adapters.registries import OciRegistry
-from automation.adapters.registry_client import Repository, login_in, repository_of
+from automation.adapters.registry_client import Repository, read_docker_auth, repository_of
 from automation.errors import DependencyUnavailable
-from automation.source.go import COMPILER_FOLDERS, PACKED, WHOLE
-from automation.source.image_layers import NotCompiled, NotReplaceable, Pushed, digest_of
+from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
+from automation.source.image_layers import CompileError, NotReplaceable, PushedImage, digest_of
 from components.settings.registry import RegistrySettings
 from tests import image_registry
 from tests.automation.environments import settings
@@ -27,7 +27,7 @@ from tests.automation.tables import cases, refused
 from tests.waiting import wait_for
 
 MANIFEST = json.dumps({"config": {"size": 100}, "layers": [{"size": 2000}, {"size": 30000}]}).encode()
-IMAGE, INDEX = Pushed(digest=digest_of(MANIFEST), image_bytes=32100), b'{"manifests": []}'
+IMAGE, INDEX = PushedImage(digest=digest_of(MANIFEST), image_bytes=32100), b'{"manifests": []}'
 ANN, INSECURE = "YW5uOnBhc3M=", {"INSECURE_REGISTRY": "true"}
 
 
@@ -40,8 +40,8 @@ def oci(faults, **values):
 @cases(
     (":t", 200, MANIFEST, IMAGE),
     (f":t@{IMAGE.digest}", 200, MANIFEST, IMAGE),
-    (":t", 200, INDEX, Pushed(digest=digest_of(INDEX), image_bytes=None)),
-    (":t", 404, b"{}", Pushed(digest="", image_bytes=None)),
+    (":t", 200, INDEX, PushedImage(digest=digest_of(INDEX), image_bytes=None)),
+    (":t", 404, b"{}", PushedImage(digest="", image_bytes=None)),
     (":t", 401, b"", None),
     (":t", 403, b"", None),
 )
@@ -89,10 +89,10 @@ def test_a_registry_is_queried_with_a_token_for_the_pull_secret(faults, tmp_path
 )
 def test_a_login_is_found_by_the_registrys_host_in_a_file_that_has_to_be_there(place, entry, host, tmp_path):
     file = logins(tmp_path, **{place: entry})
-    assert login_in(file, "unknown.test", host) == {"Authorization": f"Basic {ANN}"}
-    assert login_in(file, "unknown.test") == login_in(None, host) == {}
+    assert read_docker_auth(file, "unknown.test", host) == {"Authorization": f"Basic {ANN}"}
+    assert read_docker_auth(file, "unknown.test") == read_docker_auth(None, host) == {}
     with refused("cannot read the registry credentials", DependencyUnavailable):
-        login_in(tmp_path / "absent.json", host)
+        read_docker_auth(tmp_path / "absent.json", host)
 
 
 @pytest.fixture
@@ -140,9 +140,9 @@ def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(r
     def keep(output, ended):
         (tmp_path / output).mkdir()
         compiler_cache.main(image, {**INSECURE, "BUILDER_OUTPUT": str(tmp_path / output)}, ended)
-        return (tmp_path / output / PACKED).exists()
+        return (tmp_path / output / COMPILER_ARCHIVES_FOLDER).exists()
 
-    image, packed = f"{registry.address}/functions:compiler", tmp_path / "first" / PACKED
+    image, packed = f"{registry.address}/functions:compiler", tmp_path / "first" / COMPILER_ARCHIVES_FOLDER
     for file in (tmp_path / path for path in f"{NEEDED} {NEEDLESS}".split()):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("content")
@@ -152,10 +152,10 @@ def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(r
         for name in COMPILER_FOLDERS:  # as the last command of a build does
             with tarfile.open(packed / name, "w") as archive:
                 archive.add(tmp_path / name, arcname=".")
-        (packed / WHOLE).touch()
+        (packed / COMPLETION_MARKER).touch()
         keeping.result()
     (folder := tmp_path / "used").mkdir()
-    places = compiler_cache.unpacked(image, folder, INSECURE)
+    places = compiler_cache.download_compiler(image, folder, INSECURE)
     files = {str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file()}
     assert (places, files) == ({name: str(folder / name) for name in COMPILER_FOLDERS}, {*NEEDED.split()})
     ended.set()  # further builds fail before they pack anything
@@ -165,11 +165,11 @@ def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(r
         registry.add(layers, {**config, "created": created.isoformat()}, "compiler")
         assert keep(f"after-{hours}", ended) == is_wanted
     with refused("no compiler was cached in the last 24 hours", DependencyUnavailable):
-        compiler_cache.unpacked(image, folder, INSECURE)
+        compiler_cache.download_compiler(image, folder, INSECURE)
 
 
 @cases(
-    ("# parser\n./parser.go:3:47: undefined: x", NotCompiled),
+    ("# parser\n./parser.go:3:47: undefined: x", CompileError),
     ("fatal error: out of memory", DependencyUnavailable),
     ("parser.go:4:2: module lookup disabled by GOPROXY=off", DependencyUnavailable),
 )
@@ -180,8 +180,10 @@ def test_an_error_in_the_code_needs_no_build_and_any_other_leads_to_one(said, er
     made = context({"parser.go": "package parser\nfunc Handler(event any) {}\n"}, wrapper={"go.mod": b""})
     (tmp_path / "context.tar.gz").write_bytes(made.archive)
     with pytest.raises(error) as failure:
-        compiler_cache.compiled(tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")})
+        compiler_cache.compile_context(
+            tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")}
+        )
     assert said in capfd.readouterr().out
     assert str(failure.value).endswith(
-        "exit status 1" if error is NotCompiled else "compiler exited with status 1"
+        "exit status 1" if error is CompileError else "compiler exited with status 1"
     )

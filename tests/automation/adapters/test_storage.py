@@ -11,10 +11,10 @@ from unittest.mock import patch
 import pytest
 
 from automation.adapters import context_download, s3
-from automation.adapters.s3 import FIRST_KEYS, S3Objects, S3Store, StorageConditions
+from automation.adapters.s3 import FIRST_PAGE_SIZE, ConditionalWriteCheck, S3Objects, S3Store
 from automation.errors import DependencyUnavailable, InvalidEvent, SourceDenied, SourceNotFound
-from automation.ports import Source
-from automation.source.code import PIECE_BYTES
+from automation.ports import ObjectLocation
+from automation.source.code import CHUNK_BYTES
 from components.settings.builds import BuildSettings
 from emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
@@ -66,7 +66,7 @@ def store_with(request, url, buckets, closed):
 
 
 def source(key, bucket="code"):
-    return Source(bucket=bucket, key=key)
+    return ObjectLocation(bucket=bucket, key=key)
 
 
 def whole(code):
@@ -143,7 +143,7 @@ def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, 
     endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
     settings = over_s3(endpoint, context_bucket="states")
     objects = closed(MemoryObjects() if kind == "memory" else S3Objects(settings))
-    names = [f"index/{number:04}" for number in range(FIRST_KEYS + 5)]
+    names = [f"index/{number:04}" for number in range(FIRST_PAGE_SIZE + 5)]
     for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
         objects.put(key, body, "text/plain")
     assert objects.get("a/b c") == b"".join(iter(objects.stream("a/b c").read, b"")) == b"second"
@@ -170,13 +170,16 @@ def test_functions_may_be_durable_if_the_storage_creates_an_object_once(url, buc
     monkeypatch.setattr("state_storage.s3_contention.KEYS", 1)  # more are for faults that show at times only
     with proxy(url) as (between, address):
         between.fail("PUT", "durable", between.drop)
-        conditions = StorageConditions(over_s3(address))
+        conditions = ConditionalWriteCheck(over_s3(address))
         with pytest.raises(DependencyUnavailable):
-            conditions.refusal()
+            conditions.unsupported_reason()
         between.mend()
-        assert conditions.refusal() == ""
+        assert conditions.unsupported_reason() == ""
         between.fail("PUT", "durable", between.say(200, b""))
-        assert "does not support conditional writes" in StorageConditions(over_s3(address)).refusal()
+        assert (
+            "does not support conditional writes"
+            in ConditionalWriteCheck(over_s3(address)).unsupported_reason()
+        )
     assert {request.split("/")[1] for request in between.requests} == {CONTEXTS}
     assert not [path for path in (buckets / CONTEXTS).rglob("*") if path.is_file()]
 
@@ -199,7 +202,7 @@ def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_wh
 # Failures, by a proxy before the server.
 
 OURS, THEIRS, BUILDS, LIST = "our-code", "their-code", "build-contexts", "list-type=2"
-FILES = {"parser.py": b"def handler(event): ...\n", "lib/big.bin": bytes(range(256)) * (PIECE_BYTES // 100)}
+FILES = {"parser.py": b"def handler(event): ...\n", "lib/big.bin": bytes(range(256)) * (CHUNK_BYTES // 100)}
 NO_FILES = dict.fromkeys(("", "lib/", "empty/", "Icon\r"), b"")
 """Markers of folders, and a leftover with a name that no file may have."""
 

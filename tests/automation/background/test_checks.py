@@ -7,11 +7,11 @@ from types import SimpleNamespace
 from unittest.mock import MagicMock
 
 from automation.background import checks
-from automation.background.checks import Dependencies, PolicyCheck, TopologyRetries
-from automation.background.troubles import Troubles
-from automation.calls.calls import ProcessEnds
+from automation.background.checks import NetworkPolicyCheck, ReadinessChecks, TopologyRetries
+from automation.background.troubles import HealthMonitor
+from automation.calls.calls import ProcessExits
 from automation.runs.list import RunStore
-from automation.runs.record import ANSWERED, FAILED, SUCCEEDED, Cause, Entry
+from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from tests.automation.conftest import Clock
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases
@@ -19,14 +19,14 @@ from tests.automation.worlds import FUNCTION, NOW, at
 
 
 async def test_a_storage_that_hangs_is_named_however_often_it_is_asked_and_others_are_not(monkeypatch):
-    dependencies = Dependencies({"storage": (back := threading.Event()).wait, "state": lambda: None})
+    dependencies = ReadinessChecks({"storage": (back := threading.Event()).wait, "state": lambda: None})
     try:
         for seconds in (*[0.001] * 40, 1):  # more often than the event loop has threads
-            monkeypatch.setattr(checks, "READY_SECONDS", seconds)
+            monkeypatch.setattr(checks, "READINESS_TIMEOUT_SECONDS", seconds)
             away = await dependencies.states()
     finally:
         back.set()
-    monkeypatch.setattr(checks, "READY_SECONDS", 20)
+    monkeypatch.setattr(checks, "READINESS_TIMEOUT_SECONDS", 20)
     assert away == {"storage": "no response within 1 seconds", "state": "ok"}
     assert await dependencies.states() == {"storage": "ok", "state": "ok"}
     dependencies.close()
@@ -41,12 +41,12 @@ async def test_a_storage_that_hangs_is_named_however_often_it_is_asked_and_other
 )
 def test_policies_are_enforced_if_a_connection_fails_that_they_close(error, seconds, seen, monkeypatch):
     cursor, connect = MemoryScanCursor(), MagicMock(side_effect=error)
-    check, began = PolicyCheck("http://rabbitmq.test:15672", cursor, Clock()), time.monotonic()
+    check, began = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock()), time.monotonic()
     monkeypatch.setattr(socket, "create_connection", connect)
     monkeypatch.setattr(time, "monotonic", lambda: began + seconds)
-    assert (check.round(), cursor.place().last) == (bool(seen), seen)
+    assert (check.run_once(), cursor.position().last) == (bool(seen), seen)
     assert [call.args[0] for call in connect.call_args_list] == [("rabbitmq.test", 15672)] * bool(seconds)
-    assert (check.pace() is None) == bool(seen), "it is tried again soon until something is known"
+    assert (check.next_interval() is None) == bool(seen), "it is tried again soon until something is known"
 
 
 @cases(
@@ -61,7 +61,7 @@ def test_what_rabbitmq_lacks_round_by_round_is_declared_again_our_own_first(roun
 
     retries = TopologyRetries(SimpleNamespace(undeclared=undeclared, declare=(did := []).append))
     for missing in rounds:  # noqa: B007 - `undeclared` reads it
-        retries.round()
+        retries.run_once()
     assert " ".join(did) == done
 
 
@@ -71,15 +71,15 @@ READY = {"third_party_id": "tp1", "parser_id": "parser1", "phase": "ready", "rev
 def surveyed(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
     """Return the troubles where one function has this summary; None: it has no stack."""
     summaries = [] if summary is None else [READY | judged() | summary]
-    runs, ends = RunStore(MemoryObjects(), lambda: NOW), ProcessEnds(lambda function: pods)
+    runs, ends = RunStore(MemoryObjects(), lambda: NOW), ProcessExits(lambda function: pods)
     runs.add(entries)
     ends.wait(FUNCTION, NOW, 0)
     seen = SimpleNamespace(summaries=lambda: summaries, listed=list, functions=lambda: deployed)
     parts = SimpleNamespace(runs=runs, directory=seen, stacks=seen, services=seen, clock=lambda: NOW)
-    troubles = Troubles(parts, ends)
+    troubles = HealthMonitor(parts, ends)
     for _ in range(rounds):
         troubles.survey()
-    troubles.count_calls()
+    troubles.count_failed_invocations()
     runs.close()
     return troubles
 
@@ -90,7 +90,7 @@ def judged(*reasons):
 
 def call(event="a", kind=FAILED, minutes=1, **fields):
     said = {"code": "TIMEOUT_ERROR", "revision": 2, "at": at(-60 * minutes), **fields}
-    return Entry(kind=kind, function=FUNCTION, event=Cause(id=event, source="s", type="t"), **said)
+    return Entry(kind=kind, function=FUNCTION, event=TriggeringEvent(id=event, source="s", type="t"), **said)
 
 
 def ended(minutes):
@@ -102,7 +102,7 @@ def ended(minutes):
 @cases(
     each_call=({}, [call(), call("b", more=5)], [], 7),
     an_event_with_its_tries=({}, [call(minutes=3), call(minutes=2), call()], [], 1),
-    its_process_logged_nothing=({}, [call(kind=ANSWERED, revision=None)], [], 1),
+    its_process_logged_nothing=({}, [call(kind=FAILURE_RESPONSE, revision=None)], [], 1),
     ends_that_no_log_tells_of=({}, [call()], [ended(1), ended(2), ended(11)], 3),
     newer_than_the_survey=({}, [call(revision=3)], [], 1),
     about_to_be_tried_again=({}, [call(minutes=0)], [], 1),
@@ -133,7 +133,7 @@ def test_functions_are_compared_with_their_records(summary, how, found):
 @cases(built_again_in_an_empty_state=False, its_first_update_failed_behind_the_service=True)
 async def test_a_function_without_a_revision_is_known_by_the_service_in_its_stack(has_service, world):
     await (world.deploy() if has_service else world.send(world.build_start()))
-    world.parts.directory.summaries, world.services.functions = list, lambda: [world.function]
+    world.parts.function_list.summaries, world.services.functions = list, lambda: [world.function]
     troubles = world.automation.troubles
     for _ in range(3):
         troubles.survey()

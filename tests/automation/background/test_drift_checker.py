@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from automation.background.drift import MINUTE, Action, DriftChecker, taken
+from automation.background.drift import MINUTE, Action, DriftChecker, select_due_stacks
 from automation.events.model import Kind
-from automation.periodic_tasks import Place
+from automation.periodic_tasks import Position
 from components.settings.drift import DriftSettings
 from tests.automation import worlds
 from tests.automation.fakes import away
@@ -117,9 +117,11 @@ async def test_drift_found_by_two_replicas_is_emitted_once(world):
 
 
 def test_drift_checks_keep_their_rate_and_take_stacks_in_turn():
-    place, checked = Place(), []
+    place, checked = Position(), []
     for seconds in (0, 29, 30, 60, 3600):
-        place, due = taken(place, lambda last: [one for one in "abcde" if one > last], 2, worlds.at(seconds))
+        place, due = select_due_stacks(
+            place, lambda last: [one for one in "abcde" if one > last], 2, worlds.at(seconds)
+        )
         checked.append("".join(due))
     assert checked == ["ab", "", "c", "d", "ea"], "after a pause, those of one minute"
 

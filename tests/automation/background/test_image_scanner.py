@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from automation.background import image_scanner
-from automation.background.image_scanner import ImageScanner, reports
+from automation.background.image_scanner import ImageScanner, parse_reports
 from automation.events.model import FunctionId, Kind
 from components.manifests import rescan
 from components.manifests.containers import plain_values
@@ -40,13 +40,13 @@ class World(TellingWorld):
 
     def run(self, image=IMAGE, parser="p1", is_ready=True):
         function = FunctionId("tp1", parser)
-        self.automation.carry_out(self.function_deploy(function=function, image=image))
+        self.automation.process_event(self.function_deploy(function=function, image=image))
         if is_ready:
             self.ready(function)
 
     def round(self, hours=0):
         self.clock.forward(hours=hours)
-        return ImageScanner(self.connect(), self.automation.apply).round()
+        return ImageScanner(self.connect(), self.automation.process_observation).run_once()
 
     @property
     def scanner(self):
@@ -126,7 +126,7 @@ async def test_a_scanner_that_cannot_be_pulled_or_fails_is_logged_and_tried_the_
 
 
 async def test_images_are_scanned_once_a_day_by_one_job_at_a_time(world, monkeypatch):
-    monkeypatch.setattr(image_scanner, "FUNCTIONS", 2)
+    monkeypatch.setattr(image_scanner, "MAX_FUNCTIONS_PER_JOB", 2)
     world.run(parser="p2")
     world.run(parser="p3")
     assert (world.round(), world.round(), world.finish(), world.round()) == (2, 0, [], 1)
@@ -144,6 +144,6 @@ async def test_new_images_are_scanned_within_an_hour_where_builds_have_no_scanne
 def test_reports_cannot_be_forged_by_names_of_packages_in_another_image():
     forged = vulnerability(package="a\u0085image registry.test/other\u2028image x\nimage y")
     text = json.dumps(report(forged), indent=2, ensure_ascii=False)
-    found = reports(f"image registry.test/one\n{text}\nimage registry.test/two\nerror image z\n")
+    found = parse_reports(f"image registry.test/one\n{text}\nimage registry.test/two\nerror image z\n")
     assert list(found) == ["registry.test/one", "registry.test/two"]
     assert found["registry.test/two"].message == "image z"

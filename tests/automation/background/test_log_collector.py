@@ -6,11 +6,11 @@ from unittest.mock import Mock, patch
 import pytest
 
 from automation.background import log_collector
-from automation.background.log_collector import TURN, FunctionLogCollector
+from automation.background.log_collector import LEASE_DURATION, FunctionLogCollector
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs import sources
-from automation.logs.sources import KeptLogs
+from automation.logs.sources import BucketLogStore
 from automation.runs.list import Query, RunStore
 from tests.automation.conftest import Clock
 from tests.automation.fakes import BEGAN, Pods, stamp
@@ -27,7 +27,7 @@ class World(Pods):
     def __init__(self):
         super().__init__()
         self.objects, self.cursor, self.clock = MemoryObjects(), MemoryScanCursor(), Clock()
-        self.kept, self.runs = KeptLogs(self.objects), RunStore(self.objects, self.clock)
+        self.kept, self.runs = BucketLogStore(self.objects), RunStore(self.objects, self.clock)
         self.metadata, self.fields, self.collector = {"creationTimestamp": stamp(0)}, {}, self.replica()
 
     def pods(self, function):
@@ -77,8 +77,8 @@ def test_lines_of_a_running_pod_are_stored_together_once_the_first_is_old_enough
 
 
 def test_lines_of_a_burst_are_all_stored_in_one_round(world, monkeypatch):
-    monkeypatch.setattr(sources, "PIECE_BYTES", 200)
-    monkeypatch.setattr(log_collector, "ROUND_CHARACTERS", 300)
+    monkeypatch.setattr(sources, "INITIAL_READ_BYTES", 200)
+    monkeypatch.setattr(log_collector, "CHARACTERS_PER_POLL", 300)
     for number in range(200):
         world.write("a", 1 + number / 100, f"line {number}")
     world.collector.round()
@@ -90,7 +90,7 @@ def test_lines_are_read_by_one_replica_until_it_is_silent_then_by_another(world)
     for second, text in enumerate(["one", "two"], 1):
         world.write("a", second, text)
         assert [one.round() for one in replicas] == [1, 0]
-        world.clock.now += 2 * TURN
+        world.clock.now += 2 * LEASE_DURATION
         replicas.reverse()
     assert world.lines() == ["one", "two"]
 
@@ -144,7 +144,7 @@ def test_an_unexpected_error_with_one_function_costs_no_other_and_does_not_repea
     world.write("bad", 1, failed(1).text, function=OTHER)
     for second in (2, 3):
         world.write("a", second, failed(second, str(second)).text)
-        collector.round()
+        collector.run_once()
 
     assert (len(world.lines()), world.runs.failures()[FUNCTION].count) == (2, 2)
     assert len(errors) == (2 if broken in ("read", "find") else 1), (

@@ -64,7 +64,7 @@ def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_they_are
     world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else away()
     world.fail_build(world.start(), **pod)
     assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
-    emitted = cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW)
+    emitted = cloudevents.build_data(world.recorded, world.recorded.build, "failed", NOW)
     assert emitted.get("podEvents", []) == lines
 
 
@@ -210,7 +210,7 @@ def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):
 )
 def test_code_is_kept_beside_the_stacks_if_that_is_in_the_same_storage(backend, storage, place):
     made = settings(backend_url=backend, storage=StorageSettings(endpoint=storage), context_bucket="contexts")
-    assert made.protected_place == place
+    assert made.long_term_storage == place
 
 
 def test_a_rollback_to_a_revision_without_its_image_builds_it_again(world):
@@ -218,7 +218,7 @@ def test_a_rollback_to_a_revision_without_its_image_builds_it_again(world):
     world.ready()
     world.specify(has_source=False, configuration=Configuration(min_scale=1))
     deploy(world, 2)
-    first = world.recorded.numbered(1)
+    first = world.recorded.find_deployment(1)
     world.store.remove_contexts("build-context/")
     world.destination.gone.add(first.image)
     planned = world.do(dry(world.rollback("1")))

@@ -8,7 +8,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.builds.archive import Archive, entry_of
-from automation.builds.logs import LOOKS, MAX_FAILURES, MAX_LINE_BYTES, Lines, LogFollower, Tail
+from automation.builds.logs import (
+    MAX_FAILURES,
+    MAX_LINE_BYTES,
+    POLLS_PER_DIAGNOSIS,
+    LineSplitter,
+    LogFollower,
+    Tail,
+)
 from automation.errors import DependencyUnavailable
 from automation.ports import LiveLog
 from state_storage.system import REAL
@@ -23,7 +30,7 @@ FULL = b"x" * MAX_LINE_BYTES
 
 
 def read(*pieces):
-    lines = Lines()
+    lines = LineSplitter()
     return [line for piece in pieces for line in lines.feed(piece)] + list(lines.end())
 
 
@@ -63,12 +70,12 @@ RUNNING = entry_of(worlds.FUNCTION, worlds.build())
 FAILED = replace(RUNNING, status="failed", reason="oom")
 AGAIN = replace(RUNNING, image_uri="registry.test/x:2")
 LOG, LINES = b"one\ntwo\nthree\n", ["1 one", "2 two", "3 three"]
-NO_LOGS, WAITING = [None] * 2 * LOOKS, [RUNNING] * (2 * LOOKS + 1)
+NO_LOGS, WAITING = [None] * 2 * POLLS_PER_DIAGNOSIS, [RUNNING] * (2 * POLLS_PER_DIAGNOSIS + 1)
 
 
 class Breaking(MemoryStream):
-    def read(self):
-        if piece := super().read():
+    def load(self):
+        if piece := super().load():
             return piece
         raise DependencyUnavailable("the connection broke")
 
@@ -80,8 +87,8 @@ def live(*pieces, ended=False, stream=MemoryStream):
 def follower(logs, looks, stored=None, after=0, obstacle=""):
     """Return a reader that opens these logs, and sees the build like this, one after the other."""
     pods, archive, looks = MemoryLogs(), Archive(MemoryObjects()), list(looks)
-    pods.open = lambda job_name, follow: logs.pop(0) if logs else None
-    pods.obstacle = lambda job_name: obstacle
+    pods.open_runs = lambda job_name, follow: logs.pop(0) if logs else None
+    pods.pending_reason = lambda job_name: obstacle
     if stored:
         archive.put_log(looks[-1], stored)
     archive.close()

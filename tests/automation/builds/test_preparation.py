@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import runtimes
-from automation.builds.preparation import places_of, prepare, read_wrappers
+from automation.builds.preparation import prepare, read_wrappers, source_locations
 from automation.errors import ReplicaOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Durable
 from automation.functions.state import CodeRequest
@@ -58,9 +58,9 @@ def test_the_place_of_code_follows_from_the_environments_setting(place, folders,
 )
 def test_an_event_may_name_only_its_own_code_and_uploads_where_places_are_apart(bucket, key, is_own):
     event = worlds.start(source_bucket=bucket, source_prefix=key)
-    assert places_of(event, environment(source_place="shared"))[0].key == key
+    assert source_locations(event, environment(source_place="shared"))[0].key == key
     with refused("" if is_own else f"allowed: {OWN}"):
-        assert places_of(event, environment(source_place="own"))[0].key == key
+        assert source_locations(event, environment(source_place="own"))[0].key == key
 
 
 @cases(

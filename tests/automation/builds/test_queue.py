@@ -5,7 +5,7 @@ from unittest.mock import DEFAULT, Mock
 
 import pytest
 
-from automation.builds.queue import FRESH, RESERVED_FOR, BuildStarter
+from automation.builds.queue import CACHE_TTL, RESERVATION_TTL, BuildStarter
 from automation.errors import DeployFailed, Saturated, StackBusy
 from automation.events.model import FunctionId
 from automation.ports import Admissions, Reservation
@@ -42,7 +42,7 @@ def start(world, *functions, id=None):
 def running(world):
     """Return the functions whose Jobs may run."""
     jobs = [job for job in world.observer.jobs() if not job["spec"]["suspend"]]
-    return sorted(str(FunctionId.labelled(job)) for job in jobs)
+    return sorted(str(FunctionId.from_labels(job)) for job in jobs)
 
 
 def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_from_its_turn(world):
@@ -138,7 +138,7 @@ def test_the_limit_holds_if_another_replica_gives_urgent_builds_the_turns_behind
 def test_a_job_that_a_killed_replica_began_is_recorded_as_running_once_the_state_answers(world):
     world.observer.record_admissions(Admissions(frozenset({start(world, "tp1/p1").fields["job_name"]})))
     world.cluster.the("Job")["spec"]["suspend"] = False
-    BuildStarter(world.observer, world.parts.build_queue, away, world.clock).round()
+    BuildStarter(world.observer, world.parts.build_queue, away, world.clock).run_once()
     world.build_starter.round()
     assert (world.latest_build().status, world.observer.given.jobs) == ("running", frozenset())
 
@@ -156,13 +156,13 @@ def test_a_build_whose_function_is_busy_keeps_its_turn(world):
     start(world, "tp1/p1", "tp2/p1")
     admit = Mock(wraps=world.automation.admit_build, side_effect=chain([StackBusy("x")], repeat(DEFAULT)))
     starter = BuildStarter(world.observer, world.parts.build_queue, admit, world.clock)
-    assert (starter.round(), len(world.observer.given.jobs), starter.round()) == (1, 2, 1)
+    assert (starter.run_once(), len(world.observer.given.jobs), starter.run_once()) == (1, 2, 1)
 
 
 def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
     counts = [len(world.parts.build_queue.read().jobs)]
     world.observer.given = Admissions(reserved=(Reservation("a", "tp1", world.clock.now),))
-    for time in (0 * FRESH, FRESH, RESERVED_FOR - FRESH):
+    for time in (0 * CACHE_TTL, CACHE_TTL, RESERVATION_TTL - CACHE_TTL):
         world.clock.now += time
         counts.append(len(world.parts.build_queue.read().jobs))
     assert counts == [0, 0, 1, 0]

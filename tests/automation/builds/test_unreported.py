@@ -3,7 +3,7 @@
 import json
 from dataclasses import dataclass, field
 
-from automation.builds.unreported import UnreportedBuilds, finding
+from automation.builds.unreported import UnreportedBuilds, overdue_result
 from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
 from automation.ports import BuildObjects
@@ -136,4 +136,4 @@ FOREIGN = {"metadata": {"name": "j"}, "spec": {"template": {"spec": {"containers
     without_our_labels=(FOREIGN, ended(1), False),
 )
 def test_a_build_is_left_to_its_monitor_during_the_scan_and_other_jobs_are_left_alone(job, pod, is_found):
-    assert (finding(*Observer(job, pod).builds(), NOW) is not None) is is_found
+    assert (overdue_result(*Observer(job, pod).builds(), NOW) is not None) is is_found

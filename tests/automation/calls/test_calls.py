@@ -11,15 +11,26 @@ import pytest
 
 from automation import errors
 from automation.calls import calls, messages
-from automation.calls.calls import CALLS, Caller, ProcessEnds, SignedCalls
-from automation.calls.messages import CallBrokenOff, FunctionResponse, ResponseWithheld, SchedulerCallbacks
-from automation.errors import CallUnderWay, DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
+from automation.calls.calls import MAX_CONCURRENT_INVOCATIONS, Invoker, ProcessExits, SignedInvocations
+from automation.calls.messages import (
+    FunctionResponse,
+    InvocationInterrupted,
+    ResponseWithheld,
+    SchedulerCallbacks,
+)
+from automation.errors import (
+    DependencyUnavailable,
+    FunctionNotReady,
+    InvalidEvent,
+    InvocationInProgress,
+    Saturated,
+)
 from automation.events.configuration import RolloutPolicy
-from automation.events.model import FunctionAnswer, FunctionId, Reply
+from automation.events.model import FunctionId, Reply, ResponseEvent
 from automation.events.parser import parse
-from automation.functions.pods import last_end
+from automation.functions.pods import last_container_exit
 from automation.functions.state import Deployment, FunctionState, Rollout
-from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink
+from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
 from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
 from tests.automation import worlds
@@ -51,14 +62,14 @@ class World:
         self.broker, self.functions, self.pods, self.trigger = Broker(), Functions(), [], Mock()
         deployment = Deployment(image="i", handler="h", deployed_at=NOW)
         self.state = FunctionState(function=GREETER, deployment=deployment)
-        ports = self.find, self.broker, self.functions, ProcessEnds(lambda _: self.pods), lambda: NOW
-        self.caller = Caller(*ports, seconds=20, require_trigger=self.trigger)
+        ports = self.find, self.broker, self.functions, ProcessExits(lambda _: self.pods), lambda: NOW
+        self.caller = Invoker(*ports, seconds=20, require_trigger=self.trigger)
 
     def find(self, function):
         return self.state if function == GREETER else FunctionState(function=function)
 
     async def take(self, *kind, **data):
-        return await self.caller.take(call(*kind, **data))
+        return await self.caller.invoke(call(*kind, **data))
 
 
 @pytest.fixture
@@ -81,16 +92,18 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_sam
 
 
 def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
-    original = json.loads(json.loads(messages.start(call("async"), subject="order 7").body)["invocation"])
+    original = json.loads(
+        json.loads(messages.start_event(call("async"), subject="order 7").body)["invocation"]
+    )
     ping = worlds.with_meta(call("async"), type="dev.knative.sources.ping")
     assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
-    assert json.loads(messages.request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
+    assert json.loads(messages.direct_request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
 
 
 @cases(
     (AWAY, None, DependencyUnavailable, "away"),
     (None, AWAY, DependencyUnavailable, "away"),
-    (None, EventRefused("413"), InvalidEvent, "413"),
+    (None, EventRejected("413"), InvalidEvent, "413"),
 )
 async def test_a_call_is_not_accepted_without_its_trigger_or_the_broker(trigger, broker, error, said, world):
     world.trigger.side_effect, world.broker.error = trigger, broker
@@ -142,7 +155,7 @@ async def test_a_synchronous_call_has_a_deadline_and_the_functions_answer(deadli
     ((name, event, waited),) = world.functions.called
     assert (name, event["type"], event["source"], waited) == (NAME, f"{NEWER}invoke.sync", "ci", seconds)
     assert event["data"]["metadata"] == {"deadlineAt": told.isoformat(), "retryCount": 1}
-    assert answer == FunctionAnswer(status=200, headers=headers, body=b"{}")
+    assert answer == ResponseEvent(status=200, headers=headers, body=b"{}")
 
 
 @cases(
@@ -181,7 +194,7 @@ LATE, KILLED = (
     (ANSWER, KILLED, -1, 504, "TIMEOUT_ERROR", "deadlineAt passed before the function could be invoked"),
     (ResponseWithheld("the answer is too long"), KILLED, 30, 500, "SYSTEM_ERROR", "the answer is too long"),
     (
-        CallBrokenOff("502"),
+        InvocationInterrupted("502"),
         KILLED,
         30,
         500,
@@ -202,7 +215,7 @@ async def test_a_call_without_an_answer_is_told_the_reason(outcome, pod, left, s
 
 async def test_synchronous_calls_beyond_their_limit_are_refused(world):
     world.functions.held = threading.Event()
-    waiting = asyncio.gather(*(world.take() for _ in range(CALLS)))
+    waiting = asyncio.gather(*(world.take() for _ in range(MAX_CONCURRENT_INVOCATIONS)))
     await asyncio.sleep(0)  # every task has its place by now
     with pytest.raises(Saturated):
         await world.take()
@@ -226,20 +239,20 @@ async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
     (500, b"oh", ("answered", "", "the function returned 500")),
 )
 def test_an_answer_is_an_entry_of_its_run(status, body, entry):
-    found = messages.as_entry(call(), FunctionAnswer(status=status, headers={}, body=body), NOW)
+    found = messages.as_entry(call(), ResponseEvent(status=status, headers={}, body=body), NOW)
     assert (found.kind, found.code, found.message) == entry
 
 
 @cases(
     (503, b"no healthy upstream", DependencyUnavailable),
     (502, b"dial tcp 127.0.0.1:8080: connect: connection refused", DependencyUnavailable),
-    (502, b"EOF", CallBrokenOff),
-    (503, b"upstream connect error. reset reason: connection termination", CallBrokenOff),
+    (502, b"EOF", InvocationInterrupted),
+    (503, b"upstream connect error. reset reason: connection termination", InvocationInterrupted),
 )
 def test_an_error_of_the_gateway_tells_whether_the_function_was_called(status, body, error):
-    messages.refuse_gateway_error(NAME, response(status, body, **ANSWER.headers))  # the function's own
+    messages.raise_for_gateway_error(NAME, response(status, body, **ANSWER.headers))  # the function's own
     with pytest.raises(error, match=f"the gateway returned {status}"):
-        messages.refuse_gateway_error(NAME, response(status, body))
+        messages.raise_for_gateway_error(NAME, response(status, body))
 
 
 def logged(message, logger="wrapper", level="info"):
@@ -267,7 +280,7 @@ READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
     ([{"metadata": {}, "spec": {"containers": []}, "status": {}}], None),
 )
 def test_the_reason_of_the_latest_end_is_one_line(pods, why):
-    end = last_end(pods, at(0.9))
+    end = last_container_exit(pods, at(0.9))
     assert (end and end.why) == why
 
 
@@ -276,23 +289,25 @@ def test_ends_are_known_for_a_day_although_their_pods_are_gone():
     old, new = now - datetime.timedelta(days=2), now - datetime.timedelta(seconds=5)
     labels = {SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
     ours = a_pod(3, at=new.isoformat(), labels=labels)
-    ends = ProcessEnds(Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]]))
-    assert [ends.round(lambda: False) for _ in range(3)] == [1, 1, 1]
-    assert ends.before(NAME, now).why == "exit code 3"
-    assert ends.before(NAME, now, "greeter-00001").revision == "greeter-00001"
-    assert ends.before(NAME, now, "greeter-00002") is None
-    assert ends.before(NAME, old) is ends.before("other", now) is None
+    ends = ProcessExits(
+        Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]])
+    )
+    assert [ends.run_once(lambda: False) for _ in range(3)] == [1, 1, 1]
+    assert ends.last_before(NAME, now).why == "exit code 3"
+    assert ends.last_before(NAME, now, "greeter-00001").revision == "greeter-00001"
+    assert ends.last_before(NAME, now, "greeter-00002") is None
+    assert ends.last_before(NAME, old) is ends.last_before("other", now) is None
 
 
 def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
     monkeypatch.setattr(calls, "_PAUSE_SECONDS", 0)
-    ends = ProcessEnds(pods := Mock(side_effect=[AWAY, [], [a_pod(3, labels={SERVICE: NAME})]]))
-    assert ends.wait(GREETER, at(0.9), 30).why == ends.before(NAME, at(0.9)).why == "exit code 3"
+    ends = ProcessExits(pods := Mock(side_effect=[AWAY, [], [a_pod(3, labels={SERVICE: NAME})]]))
+    assert ends.wait(GREETER, at(0.9), 30).why == ends.last_before(NAME, at(0.9)).why == "exit code 3"
     pods.assert_called_with(GREETER)
 
 
 def answered(status):
-    answer = FunctionAnswer(status=status, headers={"content-type": "a/json"}, body=b'{"paid": 10}\n')
+    answer = ResponseEvent(status=status, headers={"content-type": "a/json"}, body=b'{"paid": 10}\n')
     return Reply(status="answered", message="", answer=answer)
 
 
@@ -307,7 +322,9 @@ class Replicas:
 
     async def send(self, **changes):
         meta = replace(worlds.meta(), **{"message_id": "m1", **changes})
-        return await SignedCalls(self.objects, lambda: self.now, seconds=50).once(meta, self.function)
+        return await SignedInvocations(self.objects, lambda: self.now, seconds=50).run_once(
+            meta, self.function
+        )
 
 
 @cases(
@@ -329,7 +346,7 @@ async def test_a_signed_call_that_has_its_answer_is_not_carried_out_again(outcom
 
 async def test_a_repetition_before_the_answer_is_to_come_again_until_the_calls_time_is_over():
     replicas = Replicas(KeyError("the replica ends"), ACCEPTED)
-    for error in (KeyError, CallUnderWay):
+    for error in (KeyError, InvocationInProgress):
         with pytest.raises(error):
             await replicas.send()
     replicas.now = at(51)
@@ -337,7 +354,7 @@ async def test_a_repetition_before_the_answer_is_to_come_again_until_the_calls_t
 
 
 async def test_a_signed_call_that_fails_is_tried_again_at_once_and_not_for_ever(monkeypatch):
-    monkeypatch.setattr(calls, "MAX_TRIES", 3)
+    monkeypatch.setattr(calls, "MAX_ATTEMPTS", 3)
     replicas = Replicas(AWAY, AWAY, AWAY)
     for error, said in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
         with pytest.raises(error, match=said):
@@ -357,7 +374,7 @@ def run(end="success", **data):
 
 @pytest.fixture
 def scheduler():
-    scheduler, breaker = Broker(), Breaker(BreakerPolicy(failures=2, open_seconds=60))
+    scheduler, breaker = Broker(), CircuitBreaker(BreakerPolicy(failures=2, open_seconds=60))
     callbacks = SchedulerCallbacks(GuardedSink(scheduler, breaker))
     scheduler.report = callbacks.report
     yield scheduler
@@ -381,7 +398,7 @@ async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(end, data, e
 
 
 async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_is_paused(scheduler):
-    scheduler.error = EventRefused("400")
+    scheduler.error = EventRejected("400")
     with pytest.raises(InvalidEvent, match="did not accept the result of c-1"):
         await scheduler.report(run())
     for scheduler.error in (AWAY, AWAY, None):
@@ -392,7 +409,7 @@ async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_i
 async def test_a_function_at_its_limit_can_still_invoke_itself(world):
     released, nested = threading.Event(), worlds.with_meta(call(), is_nested=True, id="nested")
     world.functions.call = lambda name, message, *_: ("nested" in repr(message) or released.wait()) and ANSWER
-    waiting = [asyncio.create_task(world.take()) for _ in range(CALLS)]
+    waiting = [asyncio.create_task(world.take()) for _ in range(MAX_CONCURRENT_INVOCATIONS)]
     await asyncio.sleep(0)
     try:
         assert (await world.caller.take(nested)).answer.status == 200

@@ -11,13 +11,13 @@ from urllib.parse import quote
 
 import pytest
 
-from automation.calls.foreign_events import ForeignEvents, Trace, call_of, start
-from automation.calls.subscribers import Said, Subscribers
-from automation.dead_letters.letters import is_worth_a_retry, receive
+from automation.calls.foreign_events import CustomEventRouter, TraceContext, start_event, to_invocation
+from automation.calls.subscribers import Subscribers, Subscription
+from automation.dead_letters.letters import is_retryable_status, parse_dead_letter
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
-from automation.outbox.outbox import EventRefused
+from automation.outbox.outbox import EventRejected
 from automation.rollout_watcher import FunctionTriggers
 from runtimes.python.wrapper import durable
 from runtimes.python.wrapper.context import Context, correlation_id, parse_trace
@@ -28,7 +28,7 @@ from tests.automation.fakes import Broker
 from tests.automation.tables import cases, refused
 
 MAIL, BILLING = FunctionId("acme", "mail"), FunctionId("acme", "billing")
-TRACE = Trace(correlation_id="c-1", traceparent=f"00-{'a' * 32}-{'b' * 16}-01", tracestate="")
+TRACE = TraceContext(correlation_id="c-1", traceparent=f"00-{'a' * 32}-{'b' * 16}-01", tracestate="")
 ORDER = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.paid", "thirdpartyid": "acme"}
 START, AWAY = "network.notifi.lambda.parser.start", DependencyUnavailable("it is away")
 
@@ -41,12 +41,12 @@ def binary(body=b"", kind="application/json", usual=ORDER, **attributes):
 async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
     """Have an event taken where two functions take orders; return who it starts, and what the broker got."""
     subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require.side_effect": unknown})
-    subscribers.replace(dict.fromkeys([MAIL, BILLING], Said('[{"type": "order.paid"}]')))
+    subscribers.replace(dict.fromkeys([MAIL, BILLING], Subscription('[{"type": "order.paid"}]')))
     broker.error = refusal
-    events = ForeignEvents(subscribers, broker, watcher, FunctionTriggers(trigger), letters)
+    events = CustomEventRouter(subscribers, broker, watcher, FunctionTriggers(trigger), letters)
     with contextlib.closing(events):
         try:
-            return await events.take(receive(message[0].items(), message[1]), TRACE), broker.sent
+            return await events.route(parse_dead_letter(message[0].items(), message[1]), TRACE), broker.sent
         except DependencyUnavailable:
             assert broker.sent == []
             raise
@@ -99,7 +99,7 @@ async def test_an_event_waits_for_triggers_unless_one_is_cut_off_for_long(mail, 
     assert [letter["subject"] for letter in dead] == ["mail"] * (sent == ["billing"])
     for letter in dead:
         assert b"kn-lambda env doctor" in base64.b64decode(letter["knativeerrordata"])
-        assert not is_worth_a_retry(int(letter["knativeerrorcode"]))
+        assert not is_retryable_status(int(letter["knativeerrorcode"]))
 
 
 ANSWER = {"type": "io.knative.lambda.response.success", "source": "io.knative.lambda/lambda-acme-mail"}
@@ -127,7 +127,7 @@ async def test_events_of_an_answer_are_published_with_cause_and_third_party():
     *[(answer(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
     (binary(hops="100"), {}, InvalidEvent, "may be a loop"),
     (binary(), {"refusal": AWAY}, DependencyUnavailable, "away"),
-    (binary(), {"refusal": EventRefused("400")}, InvalidEvent, "400"),
+    (binary(), {"refusal": EventRejected("400")}, InvalidEvent, "400"),
     (binary(), {"unknown": AWAY}, DependencyUnavailable, "away"),
 )
 async def test_an_event_that_cannot_be_passed_on_is_an_error(message, trouble, error, said):
@@ -154,7 +154,7 @@ def foreign(**content):
     """Return the event that starts that function because of another one."""
     order = {"specversion": "1.0", "id": "17", "source": "shop/näh", "type": "order.paid", "subject": "17"}
     trace = replace(TRACE, correlation_id="c", traceparent=None)
-    message = start(FunctionId("shop", "refunds"), order, content, trace)
+    message = start_event(FunctionId("shop", "refunds"), order, content, trace)
     return {"content-type": message.content_type}, message.body
 
 
@@ -188,7 +188,9 @@ def by_the_wrapper(headers, body):
 def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(headers, body):
     names = ("function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata")
     fields = attrgetter(*names, "meta.id", "meta.source", "meta.type")
-    assert fields(call_of(receive(headers.items(), body), META)) == fields(by_the_wrapper(headers, body))
+    assert fields(to_invocation(parse_dead_letter(headers.items(), body), META)) == fields(
+        by_the_wrapper(headers, body)
+    )
 
 
 @cases(
@@ -203,4 +205,4 @@ def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(head
 )
 def test_what_names_no_function_or_holds_no_data_begins_no_run(message, why):
     with pytest.raises(InvalidEvent, match=why):
-        call_of(receive(message[0].items(), message[1]), META)
+        to_invocation(parse_dead_letter(message[0].items(), message[1]), META)

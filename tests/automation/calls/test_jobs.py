@@ -244,5 +244,5 @@ def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
 )
 def test_a_job_ends_whatever_its_function_responds(status, body, result, message):
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}
-    end = jobs.end_of({"status": {"conditions": [complete]}}, None, {"status": status, "body": body})
+    end = jobs.attempt_outcome({"status": {"conditions": [complete]}}, None, {"status": status, "body": body})
     assert (end.result, end.message) == (result, message)

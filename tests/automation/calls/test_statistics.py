@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.adapters.observability import durations
+from automation.adapters.observability import parse_durations
 from automation.calls import statistics
-from automation.calls.statistics import CallCounter, CallStatistics, Instance, quantile
+from automation.calls.statistics import Instance, InvocationCounter, InvocationStatistics, quantile
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from runtimes.python.wrapper.metrics import Metrics
@@ -23,7 +23,7 @@ class Cluster:
 
     def __init__(self):
         self.now, self.pods = 1_000_000.0, {}
-        self.counter = CallCounter(self, lambda: self.now)
+        self.counter = InvocationCounter(self, lambda: self.now)
 
     def call(self, pods, error=None, function=HELLO):
         """Have a call in the pod of each letter."""
@@ -34,11 +34,13 @@ class Cluster:
         return self
 
     def look(self):
-        return [Instance(of, pod, durations(metrics.text())) for pod, (of, metrics) in self.pods.items()]
+        return [
+            Instance(of, pod, parse_durations(metrics.text())) for pod, (of, metrics) in self.pods.items()
+        ]
 
     def later(self, seconds=10.0):
         self.now += seconds
-        return self.counter.round()
+        return self.counter.run_once()
 
 
 @pytest.fixture
@@ -91,12 +93,12 @@ def test_quantiles_are_those_of_prometheus(level, calls, expected):
 
 async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(monkeypatch):
     source, answers = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
-    readers = CallStatistics(source)
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 60)
+    readers = InvocationStatistics(source)
+    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 60)
     assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
-    monkeypatch.setattr(statistics, "FRESH_SECONDS", -1)
+    monkeypatch.setattr(statistics, "CACHE_SECONDS", -1)
     assert await readers.of(HELLO) == 2
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.01)
+    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 0.01)
     source.history = lambda function: answers.wait(10)
     with pytest.raises(DependencyUnavailable, match="computed; retry in a few seconds"):
         await readers.of(OTHER)

@@ -8,7 +8,14 @@ from unittest.mock import Mock
 import pytest
 
 from automation.calls import subscribers as chains
-from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, Way, link
+from automation.calls.subscribers import (
+    EventRoute,
+    EventTypes,
+    Subscribers,
+    Subscription,
+    SubscriptionWatcher,
+    parse_event_types,
+)
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from tests.automation.tables import cases, refused
@@ -24,7 +31,7 @@ EITHER = {"filters": [{"any": [{"exact": {"subject": "1"}}, {"exact": {"vip": "y
 
 def subscribers(on, *shared):
     found = Subscribers(shared)
-    found.replace({function: Said(json.dumps(entries)) for function, entries in on.items()})
+    found.replace({function: Subscription(json.dumps(entries)) for function, entries in on.items()})
     return found
 
 
@@ -64,12 +71,12 @@ def event(**attributes):
 def test_functions_are_started_by_events_that_match_their_filters(entry, attributes, wanted):
     found = subscribers({A: [{"type": "another"}, entry]})
     assert found.of(event(**attributes)) == [A] * wanted
-    assert found.may_take(event(**attributes)["type"]) or not wanted
+    assert found.may_match(event(**attributes)["type"]) or not wanted
 
 
 def test_events_without_a_subscriber_are_found_by_their_type_alone():
     others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
-    assert not subscribers({A: others}).may_take("stock.low")
+    assert not subscribers({A: others}).may_match("stock.low")
 
 
 @cases(
@@ -96,72 +103,80 @@ def test_functions_take_an_event_once_each_and_changes_of_one_leave_the_others()
     found = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
     assert found.of(event()) == [A, B]
     for _ in range(2):
-        found.put(B, Said('[{"type": "order.sent"}]'))
+        found.put(B, Subscription('[{"type": "order.sent"}]'))
     assert (found.of(event()), found.of(event(type="order.sent"))) == ([A], [B])
-    found.put(B, Said())
-    found.put(A, Said("spoilt by hand"))
-    assert (found.of(event()), found.may_take("order.sent"), found.types_of("acme")) == ([], False, [])
+    found.put(B, Subscription())
+    found.put(A, Subscription("spoilt by hand"))
+    assert (found.of(event()), found.may_match("order.sent"), found.types_of("acme")) == ([], False, [])
 
 
 def test_events_are_taken_once_the_cluster_has_told_of_its_functions_and_its_changes_count(monkeypatch):
-    monkeypatch.setattr(chains, "_FIRST_WAIT_SECONDS", 0.01)
+    monkeypatch.setattr(chains, "_INITIAL_BACKOFF_SECONDS", 0.01)
     away, changes, found = DependencyUnavailable("the API server is away"), queue.Queue(), Subscribers()
-    lists = [away, away, ({A: Said(json.dumps([PAID]))}, "1"), ({}, "2")]
+    lists = [away, away, ({A: Subscription(json.dumps([PAID]))}, "1"), ({}, "2")]
     cluster = Mock(all=Mock(side_effect=lists), changes=lambda *_: iter(changes.get, None))
     cluster.close = lambda: changes.put(None)
     with contextlib.closing(SubscriptionWatcher(cluster, found)) as watcher:
         with pytest.raises(DependencyUnavailable):
-            watcher.require()
+            watcher.require_loaded()
         watcher.start()
-        changes.put((B, Said(json.dumps([PAID]))))
-        wait_for(lambda: found.of(event()) == [A, B])
-        watcher.require()
+        changes.put((B, Subscription(json.dumps([PAID]))))
+        wait_for(lambda: found.matching(event()) == [A, B])
+        watcher.require_loaded()
         changes.put(None)  # a new watch begins with a new list
-        wait_for(lambda: found.of(event()) == [])
+        wait_for(lambda: found.matching(event()) == [])
 
 
 def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
     links = {
-        A: link('[{"type": "order.paid"}]', '{"types": ["invoice.made", "paper.out"]}'),
-        B: link('[{"filters": [{"prefix": {"type": "order."}}]}]', ""),
-        C: link('[{"type": "invoice.*"}, {"source": "shop"}]', ""),
-        OTHERS: link('[{"type": "order.paid"}]', ""),
+        A: parse_event_types('[{"type": "order.paid"}]', '{"types": ["invoice.made", "paper.out"]}'),
+        B: parse_event_types('[{"filters": [{"prefix": {"type": "order."}}]}]', ""),
+        C: parse_event_types('[{"type": "invoice.*"}, {"source": "shop"}]', ""),
+        OTHERS: parse_event_types('[{"type": "order.paid"}]', ""),
     }
     answers = [
         "the returned event invoice.made triggers acme/c",
         "the returned event paper.out triggers no function",
     ]
-    assert chains.told(A, links) == ["order.paid also triggers acme/b", *answers]
-    assert link("spoilt", "") == link("", "[]") == link('[{"filters": [1]}]', "") == Link()
+    assert chains.describe_routing(A, links) == ["order.paid also triggers acme/b", *answers]
+    assert (
+        parse_event_types("spoilt", "")
+        == parse_event_types("", "[]")
+        == parse_event_types('[{"filters": [1]}]', "")
+        == EventTypes()
+    )
 
 
 def test_functions_before_and_after_a_function_are_found_by_event_type():
-    links = {A: Link((), ("order.paid",)), B: Link(("order.*", "refund"), ("invoice.made", "audit"))}
-    links |= {C: Link(("invoice.made",)), OTHERS: Link(("invoice.made",), ("refund",))}
-    before, after = chains.around(B, links)
-    assert before == [Way("order.*", (A,)), Way("refund", ())]
-    assert after == [Way("invoice.made", (C,)), Way("audit", ())]
-    assert chains.around(FunctionId("acme", "quiet"), links) == ([], [])
+    links = {
+        A: EventTypes((), ("order.paid",)),
+        B: EventTypes(("order.*", "refund"), ("invoice.made", "audit")),
+    }
+    links |= {C: EventTypes(("invoice.made",)), OTHERS: EventTypes(("invoice.made",), ("refund",))}
+    before, after = chains.routes_of(B, links)
+    assert before == [EventRoute("order.*", (A,)), EventRoute("refund", ())]
+    assert after == [EventRoute("invoice.made", (C,)), EventRoute("audit", ())]
+    assert chains.routes_of(FunctionId("acme", "quiet"), links) == ([], [])
 
 
-CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
+CHAIN = {B: EventTypes(("b",), ("c",)), C: EventTypes(("c",), ("a.x",))}
 
 
 @cases(
-    (CHAIN | {A: Link(("a",), ("b",))}, ""),
-    (CHAIN | {A: Link(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
-    (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, ""),
-    ({A: Link(("retry",), ("retry",))}, "acme/a → acme/a"),
-    ({A: Link(("retry",), ("retry",), may_circle=True)}, ""),
-    ({A: Link(("a",), ("b",)), B: Link(("b",), ("b",))}, ""),  # it leads into a circle of others
+    (CHAIN | {A: EventTypes(("a",), ("b",))}, ""),
+    (CHAIN | {A: EventTypes(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
+    (CHAIN | {A: EventTypes(("a*",), ("b",)), C: EventTypes(("c",), ("a.x",), may_circle=True)}, ""),
+    ({A: EventTypes(("retry",), ("retry",))}, "acme/a → acme/a"),
+    ({A: EventTypes(("retry",), ("retry",), may_circle=True)}, ""),
+    ({A: EventTypes(("a",), ("b",)), B: EventTypes(("b",), ("b",))}, ""),  # it leads into a circle of others
 )
 def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
     with refused(circle):
-        chains.refuse_circle(A, links)
+        chains.reject_cycle(A, links)
 
 
 def test_functions_are_compared_once_each_for_a_circle(monkeypatch):
-    monkeypatch.setattr(chains, "_meet", compare := Mock(wraps=chains._meet))
-    many = {FunctionId("acme", f"f{number}"): Link(("y",), ("z",)) for number in range(50)}
-    chains.refuse_circle(A, {**many, A: Link(("w",), ("x",))})
+    monkeypatch.setattr(chains, "_any_overlap", compare := Mock(wraps=chains._any_overlap))
+    many = {FunctionId("acme", f"f{number}"): EventTypes(("y",), ("z",)) for number in range(50)}
+    chains.reject_cycle(A, {**many, A: EventTypes(("w",), ("x",))})
     assert compare.call_count == 51

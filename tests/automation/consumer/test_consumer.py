@@ -8,9 +8,17 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from automation import consumer
-from automation.calls.messages import start
-from automation.consumer import Dispatcher, DispatcherConfig, Ingress, Routes, attributes, reply, request
-from automation.dead_letters.letters import Message, receive
+from automation.calls.messages import start_event
+from automation.consumer import (
+    Dispatcher,
+    DispatcherConfig,
+    Ingress,
+    Routes,
+    event_attributes,
+    reply_message,
+    request_headers,
+)
+from automation.dead_letters.letters import Message, parse_dead_letter
 from automation.errors import DependencyUnavailable
 from automation.events.http_binding import STRUCTURED
 from automation.events.parser import parse
@@ -46,26 +54,29 @@ def urls(attributes, routes=ROUTES):
     none=(message(), None),
 )
 def test_the_content_type_is_read_from_property_or_header(sent, content_type):
-    assert request(sent).get("content-type") == content_type
-    assert request(sent).get("ce-datacontenttype") is None
+    assert request_headers(sent).get("content-type") == content_type
+    assert request_headers(sent).get("ce-datacontenttype") is None
 
 
 def test_attributes_are_read_from_a_structured_body_and_those_of_an_answer_are_decoded():
     for place in [(STRUCTURED, {}), (None, {"content-type": STRUCTURED})]:
         sent = message(*place, body=b'{"type": "t", "id": "2"}')
-        assert (attributes(sent), request(sent)["content-type"]) == ({"type": "t", "id": "2"}, STRUCTURED)
+        assert (event_attributes(sent), request_headers(sent)["content-type"]) == (
+            {"type": "t", "id": "2"},
+            STRUCTURED,
+        )
     for subject in ("caf%C3%A9", "café".encode().decode("latin-1")):
-        assert reply(EVENT | {"ce-subject": subject}, b"", NOW).headers["ce-subject"] == "café"
+        assert reply_message(EVENT | {"ce-subject": subject}, b"", NOW).headers["ce-subject"] == "café"
 
 
 async def test_an_event_is_published_with_its_type_as_key_or_is_to_be_sent_again():
     link = AsyncMock(**{"publish.side_effect": [None, OSError("reset")]})
-    event = receive(EVENT.items(), b"{}")
-    await Ingress(link, "events").take(event)
+    event = parse_dead_letter(EVENT.items(), b"{}")
+    await Ingress(link, "events").publish(event)
     sent, *place = link.publish.await_args.args
     assert (sent.body, place, link.drop.await_count) == (b"{}", ["events", "order.paid"], 0)
     with pytest.raises(DependencyUnavailable, match="resend it"):
-        await Ingress(link, "events").take(event)
+        await Ingress(link, "events").publish(event)
     assert link.drop.await_count == 1, "the next event gets a new connection"
 
 
@@ -87,8 +98,10 @@ def test_a_call_goes_to_the_function_of_the_matching_trigger_whose_name_cannot_c
     function = FunctionArgs(namespace="ns", image="i", broker="b", broker_url="http://b", **ids)
     trigger = start_trigger(function)["spec"]
     sent = {"id": "1", "source": "ci", "type": "io.knative.lambda.invoke.async", "subject": "acme/greeter"}
-    call = start(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
-    event = attributes(consumer.published(receive([("content-type", call.content_type)], call.body), NOW))
+    call = start_event(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
+    event = event_attributes(
+        consumer.to_amqp_message(parse_dead_letter([("content-type", call.content_type)], call.body), NOW)
+    )
     assert event.items() >= trigger["filter"]["attributes"].items() == START.items()
     assert urls(event) == [OWN, f"http://{trigger['subscriber']['ref']['name']}.ns.test"]
     _, hostile = urls(START | {"subject": "evil.example/#"})
@@ -119,10 +132,10 @@ async def test_an_event_is_delivered_again_or_is_a_letter(statuses, header, retr
         taking = Dispatcher(None, letters, config, counts)
         running = asyncio.create_task(taking.run(grace_seconds=5))
         await asyncio.wait_for(acknowledged.wait(), 20)
-        taking.end()
+        taking.stop()
         await running
     (counted,) = counts.count_delivery.call_args_list
-    assert counted.args[:2] == (consumer.SERVICE, consumer.DEAD if reason else consumer.DELIVERED)
+    assert counted.args[:2] == (consumer.SERVICE, consumer.DEAD_LETTERED if reason else consumer.DELIVERED)
     assert (counts.count_retry.call_count, letters.put.await_count) == (retries, bool(reason))
     for kept in (call.args[0].headers for call in letters.put.await_args_list):
         assert kept["x-death-reason"] == reason

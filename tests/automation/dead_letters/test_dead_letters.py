@@ -12,9 +12,9 @@ import pytest
 from aio_pika.exceptions import ConnectionClosed, DeliveryError
 
 from automation.dead_letters import letters, rabbitmq, views
-from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, receive
-from automation.dead_letters.local_folder import FolderLetters, FolderSettings, refused_event
-from automation.dead_letters.replays import DeadLetterManager, Rules
+from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, parse_dead_letter
+from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSettings, extract_rejected_event
+from automation.dead_letters.replays import DeadLetterManager, ReplayPolicy
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
@@ -26,16 +26,16 @@ EVENT = {"specversion": "1.0", "id": "e-1", "source": "network.notifi.acme", "ty
 
 def binary(body=b"", headers=None, **attributes):
     named = {f"ce-{name}": text for name, text in (EVENT | attributes).items() if text is not None}
-    return receive((named | (headers or {})).items(), body)
+    return parse_dead_letter((named | (headers or {})).items(), body)
 
 
 def structured(body=None, **attributes):
     body = json.dumps(EVENT | attributes).encode() if body is None else body
-    return receive([("content-type", STRUCTURED)], body)
+    return parse_dead_letter([("content-type", STRUCTURED)], body)
 
 
 def kept(letter, now=NOW):
-    return letters.keep(letter, retries=5, most_replays=3, now=now)
+    return letters.to_stored_message(letter, retries=5, most_replays=3, now=now)
 
 
 def described(letter, now=NOW):
@@ -43,7 +43,7 @@ def described(letter, now=NOW):
 
 
 def replayed(letter):
-    return views.replay(kept(letter), described(letter))
+    return views.to_replay_message(kept(letter), described(letter))
 
 
 @cases(
@@ -131,7 +131,7 @@ def test_a_letter_without_a_stored_reason_has_that_of_rabbitmqs_last_death(heade
     (504, "late", "timeout"),
 )
 def test_a_cause_follows_from_the_error_in_the_answer(status, answer, cause):
-    why = letters.explanations(status, "http://f", answer.encode())
+    why = letters.failure_attributes(status, "http://f", answer.encode())
     for letter in (binary(), structured()):
         found = described(letters.with_failure(letter, why))
         assert (found.cause, found.attributes["knativeerrordest"]) == (cause, "http://f")
@@ -142,12 +142,12 @@ def manager_of(waiting):
 
     async def look(wish):
         held = [one for one in waiting if wish(one) is Visit.HOLD]
-        return [letters.TakenMessage(message=one, receipt=one) for one in held], True
+        return [letters.SelectedMessage(message=one, receipt=one) for one in held], True
 
     session = Mock(look=look, target=AsyncMock(return_value=letters.ReplayTarget(waiting=0, takers=1)))
     session.send = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
     sessions = Mock(open=lambda place: contextlib.nullcontext(session))
-    return DeadLetterManager(sessions, Rules(gap_seconds=0), Mock())
+    return DeadLetterManager(sessions, ReplayPolicy(gap_seconds=0), Mock())
 
 
 async def test_causes_have_count_period_types_and_subjects():
@@ -171,17 +171,17 @@ async def test_causes_have_count_period_types_and_subjects():
     ({"minAge": "30m", "maxAge": "1d"}, True),
 )
 def test_letters_are_chosen_by_their_attributes_and_age(fields, is_meant):
-    assert views.read(fields, count=1).matches(described(binary()), at(3600)) is is_meant
+    assert views.parse_query(fields, count=1).matches(described(binary()), at(3600)) is is_meant
 
 
 def test_a_filter_takes_any_known_cause_and_all_mistakes_of_a_request_are_told_at_once():
     for cause in (*CAUSES, "time*"):
-        assert views.read({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
+        assert views.parse_query({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
     with pytest.raises(InvalidEvent) as unknown:
-        views.read({"filter": "cause=timout"}, count=1)
+        views.parse_query({"filter": "cause=timout"}, count=1)
     wrong = {"filter": "colour=red", "maxAge": "soon", "count": views.MAX_COUNT + 1, "limit": 5}
     with pytest.raises(InvalidEvent) as many:
-        views.read(wrong, count=1)
+        views.parse_query(wrong, count=1)
     assert "allowed: subscriber_down" in unknown.value.details[0]
     assert [text.partition(":")[0] for text in many.value.details] == ["limit", "filter", "maxAge", "count"]
 
@@ -193,7 +193,7 @@ def test_a_replayed_event_has_its_content_type_and_its_time_or_that_of_its_death
         assert message.content_type == message.headers["content-type"] == sent
     for mode, time in itertools.product((binary, structured), ({}, {"time": "2026-01-30T09:00:00Z"})):
         message = replayed(mode(**time))
-        again = receive(((name, str(text)) for name, text in message.headers.items()), message.body)
+        again = parse_dead_letter(((name, str(text)) for name, text in message.headers.items()), message.body)
         assert again.attributes["time"] == time.get("time", NOW.isoformat())
 
 
@@ -202,15 +202,17 @@ async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_
     dead = (binary(id=id, knativeerrorcode=code, knativeerrordest=to) for id, (code, to) in failures.items())
     manager = manager_of(waiting := [*map(kept, dead)])
     for left in (["b"], []):
-        await manager.pass_schedule()
+        await manager.replay_due()
         assert [one.message_id for one in waiting] == left
 
 
 async def test_a_folder_counts_letters_that_were_replayed_too_often_as_poison(tmp_path):
-    folder = FolderLetters(FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3))
+    folder = FolderDeadLetterStore(
+        FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3)
+    )
     for replays in "023":
         await folder.put(kept(structured(replaycount=replays)))
-    assert (await folder.depth(), await folder.poison()) == (2, 1)
+    assert (await folder.depth(), await folder.poison_depth()) == (2, 1)
 
 
 SINK, BODY = "knative-lambda-dlq-handler.ns.svc.cluster.local", b'{ "amount": 1.10 }'
@@ -229,7 +231,7 @@ def answer(data=REFUSAL, **more):
 
 @cases({}, {"knativeerrordest": f"http://{SINK}", "knativeerrorcode": "503"})
 def test_a_refused_event_becomes_a_permanent_letter_as_of_a_dispatcher(more):
-    letter = refused_event(answer(**more), SINK)
+    letter = extract_rejected_event(answer(**more), SINK)
     said = base64.b64encode(json.dumps(SAID, ensure_ascii=False, separators=(",", ":")).encode()).decode()
     why = {"knativeerrorcode": "422", "knativeerrordest": "http://f.ns.svc.cluster.local"}
     why["knativeerrordata"] = said
@@ -245,7 +247,7 @@ def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_a
     elsewhere = answer(knativeerrordest="http://alerts.test/")
     cut = {"status": 422, "event": {"data_base64": ""}}
     for letter in (elsewhere, *map(answer, (SAID, [], "text", SAID | {"deadLetter": cut}))):
-        assert refused_event(letter, SINK) is letter
+        assert extract_rejected_event(letter, SINK) is letter
     assert kept(elsewhere).headers["ce-deadletter"] == "true"
     assert replayed(elsewhere).headers.get("ce-deadletter") is None
 
@@ -300,7 +302,7 @@ def connection(outcomes):
     the_broker_is_silent=([[None, TimeoutError()]], TimeoutError),
 )
 async def test_only_a_connection_closed_since_its_last_use_is_made_again(outcomes, error, monkeypatch):
-    granted, link = [*map(connection, outcomes)], rabbitmq.Link(None)
+    granted, link = [*map(connection, outcomes)], rabbitmq.ReconnectingConnection(None)
     monkeypatch.setattr(rabbitmq, "connect", AsyncMock(side_effect=granted))
     with pytest.raises(error) if error else contextlib.nullcontext():
         for message in ("first", "second"):

@@ -6,7 +6,7 @@ import time
 from aws_durable_execution_sdk_python import durable_execution
 
 from automation.durable import checks, run_state
-from automation.durable.orchestrator import call_of, outcome_of
+from automation.durable.orchestrator import checkpoint_response, invocation_payload
 from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
 from tests.automation.durable.handlers import CONTEXT, begun, waiting_callbacks, with_times
 
@@ -99,7 +99,7 @@ class Life(Journal):
     def call_code(self, code):
         """Call a handler once, up to where it waits."""
         self.call()
-        output = durable_execution(code, boto3_client=self)(json.loads(call_of(self.run)), CONTEXT)
+        output = durable_execution(code, boto3_client=self)(json.loads(invocation_payload(self.run)), CONTEXT)
         return self.add(run_state.ANSWERED, call="c1", output=output)
 
     def end(self, code):
@@ -119,4 +119,4 @@ class Life(Journal):
 
     def checkpoint_durable_execution(self, **asked):
         self.checkpoint(*asked["Updates"], token=asked["CheckpointToken"])
-        return with_times(outcome_of(self.run, self.told.values()))
+        return with_times(checkpoint_response(self.run, self.told.values()))

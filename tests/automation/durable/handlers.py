@@ -8,8 +8,8 @@ import types
 from aws_durable_execution_sdk_python import durable_execution, state
 from botocore.exceptions import ClientError
 
-from automation.durable.operations import CALLBACK, Refused
-from automation.durable.orchestrator import Outcome
+from automation.durable.operations import CALLBACK, RequestRejected
+from automation.durable.orchestrator import InvocationOutcome
 from automation.errors import PlatformError
 
 state._STOP_SIGNAL_POLL_SECONDS = 0.01  # else the end of each call takes a tenth of a second
@@ -55,15 +55,17 @@ class Platform:
         try:
             if execution.is_durable:
                 durable = durable_execution(handler, boto3_client=self.client)
-                return Outcome(durable(json.loads(payload), CONTEXT))
-            return Outcome({"Status": "SUCCEEDED", "Result": json.dumps(handler(json.loads(payload)))})
+                return InvocationOutcome(durable(json.loads(payload), CONTEXT))
+            return InvocationOutcome(
+                {"Status": "SUCCEEDED", "Result": json.dumps(handler(json.loads(payload)))}
+            )
         except Exception as error:
-            return Outcome(error={"ErrorType": type(error).__name__, "ErrorMessage": str(error)})
+            return InvocationOutcome(error={"ErrorType": type(error).__name__, "ErrorMessage": str(error)})
 
-    def longest_call(self, execution):
+    def invocation_timeout(self, execution):
         return 60.0
 
-    def target(self, execution, name, operation):
+    def child_run_origin(self, execution, name, operation):
         if name not in self.functions:
             return None
         return {**begun(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
@@ -71,10 +73,10 @@ class Platform:
     def ended(self, execution):
         self.ended_runs.append(execution.id)
 
-    def begun(self, execution):
+    def on_started(self, execution):
         """There are no lists of runs here."""
 
-    rests = forgotten = begun
+    rests = forgotten = on_started
 
 
 def waiting_callbacks(run):
@@ -95,7 +97,7 @@ def _told(do, *arguments):
     """Do what the client asks for, with times and errors as boto3 has them."""
     try:
         return with_times(do(*arguments))
-    except (Refused, PlatformError) as error:
+    except (RequestRejected, PlatformError) as error:
         kind, status = getattr(error, "kind", "ServiceException"), getattr(error, "status", 503)
         answer = {"Error": {"Code": kind, "Message": str(error)}}
         raise ClientError({**answer, "ResponseMetadata": {"HTTPStatusCode": status}}, "Checkpoint") from error

@@ -10,7 +10,7 @@ import threading
 import time
 from collections import Counter
 
-from automation.durable.journal import SILENT_SECONDS
+from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
 
 
 def replica(running):
@@ -33,7 +33,7 @@ FAULTS = {
 @contextlib.contextmanager
 def injected_faults(running, pause, *, once=False):
     """Cause a fault after each pause, again and again or each one `once`; yield the number of each kind."""
-    ended, caused, scale = threading.Event(), Counter(), running.silent / SILENT_SECONDS
+    ended, caused, scale = threading.Event(), Counter(), running.silent / HEARTBEAT_TIMEOUT_SECONDS
 
     def cause():
         while not (once and caused):

@@ -15,7 +15,7 @@ from collections import defaultdict
 
 import urllib3
 
-from automation.durable.journal import SILENT_SECONDS
+from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
 from tests.automation.storage import CONTEXTS
 
 AHEAD = 4 / 3
@@ -215,7 +215,7 @@ class Processes:
 
 
 @contextlib.contextmanager
-def processes(folder, replicas=3, silent=SILENT_SECONDS, storage=""):
+def processes(folder, replicas=3, silent=HEARTBEAT_TIMEOUT_SECONDS, storage=""):
     """Yield so many replicas over a new store, or over that at a URL.
 
     They count as gone after so many seconds without a sign.

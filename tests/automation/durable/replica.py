@@ -20,7 +20,7 @@ from starlette.responses import JSONResponse
 
 from automation.adapters.s3 import S3Objects
 from automation.durable import journal, orchestrator
-from automation.durable.orchestrator import Executions, Outcome
+from automation.durable.orchestrator import InvocationOutcome, Orchestrator
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from service import durable_sdk_api
@@ -61,22 +61,22 @@ class Functions(Platform):
         self.url, self.seconds = url, seconds
         self.http = urllib3.PoolManager(maxsize=64, retries=False)
 
-    def longest_call(self, execution):
+    def invocation_timeout(self, execution):
         return self.seconds
 
     def invoke(self, execution, payload, invocation):
         try:
             answer = self.http.request("POST", self.url, body=payload, headers=EVENT, timeout=self.seconds)
         except urllib3.exceptions.NewConnectionError:
-            return Outcome(is_unreached=True)
+            return InvocationOutcome(is_unreached=True)
         except urllib3.exceptions.HTTPError as error:
-            return Outcome(error={"ErrorType": "Runtime.ExitError", "ErrorMessage": str(error)})
+            return InvocationOutcome(error={"ErrorType": "Runtime.ExitError", "ErrorMessage": str(error)})
         if answer.status == 503:
-            return Outcome(is_unreached=True)
+            return InvocationOutcome(is_unreached=True)
         told = answer.json()
         if "result" in told:  # of a runtime's wrapper
             told = told["result"]["body"]
-        return Outcome(told) if answer.status == 200 else Outcome(error=told)
+        return InvocationOutcome(told) if answer.status == 200 else InvocationOutcome(error=told)
 
 
 class Starter:
@@ -93,17 +93,17 @@ class Starter:
 async def main(storage, function, silent, ahead):
     clock = time.time
     time.time = lambda: clock() + ahead
-    journal.RENEW_SECONDS = silent / 3
-    journal.SILENT_SECONDS = orchestrator.SILENT_SECONDS = silent
-    orchestrator.CLOCKS_SECONDS = 2 * silent
+    journal.HEARTBEAT_SECONDS = silent / 3
+    journal.HEARTBEAT_TIMEOUT_SECONDS = orchestrator.HEARTBEAT_TIMEOUT_SECONDS = silent
+    orchestrator.CLOCK_SKEW_SECONDS = 2 * silent
     functions = Functions(function, LONGEST * silent)
-    executions = Executions(journal.Journal(S3Objects(over_s3(storage))), functions)
+    executions = Orchestrator(journal.Journal(S3Objects(over_s3(storage))), functions)
     runs = DurableRuns(executions, Starter(executions), 30)
 
     async def rounds():
         while True:
             try:
-                await asyncio.to_thread(runs.round)
+                await asyncio.to_thread(runs.run_once)
             except PlatformError as error:
                 sys.stderr.write(f"{error}\n")
             await asyncio.sleep(ROUND_SECONDS)

@@ -8,7 +8,7 @@ from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
 
 from automation.calls.messages import FunctionResponse
-from automation.durable.checks import DurableChecks
+from automation.durable.checks import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
@@ -64,7 +64,10 @@ class Shop:
         self.store = RunStore(self.objects, lambda: datetime.datetime.now(datetime.UTC))
         ports = self, self.store, self.broker, settings(), self.objects
         self.functions = DurableFunctions(self.find, lambda name: SHIP, *ports)
-        self.executions, self.checks = self.functions.executions, DurableChecks(self.functions, self.find)
+        self.executions, self.checks = (
+            self.functions.executions,
+            CompatibilityChecker(self.functions, self.find),
+        )
 
     def find(self, function):
         if function != SHIP:
@@ -78,7 +81,7 @@ class Shop:
             life = Life(run, payload).call_code(order)
             for number, entry in enumerate(life.entries):
                 self.functions.journal.append(run, number, entry)
-            self.functions.begun(life.run)
+            self.functions.on_started(life.run)
 
     def call(self, name, message, seconds, most_bytes=0):
         self.calls.append((name, seconds))

@@ -11,7 +11,7 @@ from automation.calls.calls import MARGIN_SECONDS
 from automation.durable import checks
 from automation.durable.checks import Kind
 from automation.errors import FunctionNotReady, FunctionUnknown
-from automation.events.configuration import PLAIN
+from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from tests.automation.durable.entries import Life
@@ -122,9 +122,9 @@ def test_steps_without_names_that_change_places_get_each_others_results_and_are_
         return lambda event, context: [*(step(context, None, one) for one in values), pause(context)]
 
     life = Life().call_code(unnamed(1, 2))
-    assert (life.judged(unnamed(2, 1)).kind, checks.mixed_up(life.run)) == (CONTINUES, True)
+    assert (life.judged(unnamed(2, 1)).kind, checks.has_ambiguous_steps(life.run)) == (CONTINUES, True)
     assert (life.end(unnamed(2, 1)), life.run.result) == ("SUCCEEDED", "[1, 2, null]")
-    assert not checks.mixed_up(Life().call_code(ORDER).run)
+    assert not checks.has_ambiguous_steps(Life().call_code(ORDER).run)
 
 
 @cases(
@@ -185,10 +185,10 @@ async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
     ({"unfit": "too old"}, DURABLE, 60, "too old", [1]),
     ({"functionName": "f"}, DURABLE, 60, "the function's image does not support replays", [1]),
     (None, DURABLE, 0, "the check timed out", []),
-    (None, PLAIN, 60, "the latest revision is not durable", [1]),
+    (None, EMPTY_CONFIGURATION, 60, "the latest revision is not durable", [1]),
 )
 async def test_runs_that_are_not_checked_say_why(answer, newest, seconds, why, revisions, shop, monkeypatch):
-    monkeypatch.setattr(checks, "SECONDS", seconds)
+    monkeypatch.setattr(checks, "CHECK_TIMEOUT_SECONDS", seconds)
     shop.code[NEWEST], shop.configuration = lambda *given: answer, newest
     assert told(await shop.checks.check(SHIP)) == [("not checked", why, 1, revisions)]
     assert len(shop.calls) == bool(answer)

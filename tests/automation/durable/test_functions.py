@@ -8,11 +8,11 @@ import pytest
 from aws_durable_execution_sdk_python import durable_execution
 
 from automation.durable import runs as requests
-from automation.durable.operations import Refused
+from automation.durable.operations import RequestRejected
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable
 from automation.events.model import EventMeta, Invocation, JsonText
-from automation.outbox.outbox import EventRefused
+from automation.outbox.outbox import EventRejected
 from automation.runs.list import Query
 from tests.automation.durable.handlers import Client, until, waiting_callbacks
 from tests.automation.durable.shop import SHIP, Shop
@@ -65,7 +65,7 @@ def test_a_runs_result_is_emitted_unchanged_and_listed_for_its_time(result, body
 
 
 def test_a_run_has_ended_though_the_broker_refuses_its_result(shop):
-    shop.broker.error = EventRefused("too large")
+    shop.broker.error = EventRejected("too large")
     assert ended(shop, begin(shop, 1)).status == "SUCCEEDED"
 
 
@@ -73,7 +73,7 @@ def test_a_call_may_take_as_long_as_its_revision_says_or_else_the_newest(shop):
     run = ended(shop, begin(shop, 1))
     for revision, seconds in {1: 10, 2: 20, 9: 20}.items():
         run.revisions.append(revision)
-        assert shop.functions.longest_call(run) == seconds
+        assert shop.functions.invocation_timeout(run) == seconds
 
 
 def test_a_function_deployed_after_its_deletion_has_none_of_the_old_runs(shop):
@@ -84,7 +84,7 @@ def test_a_function_deployed_after_its_deletion_has_none_of_the_old_runs(shop):
     stopped, second = ended(shop, first), ended(shop, begin(shop, "other data"))
     assert (stopped.status, stopped.error["ErrorType"]) == ("STOPPED", "FunctionDeleted")
     assert (second.result, begin(shop, "other data").id == second.id != first.id) == ('"other data"', True)
-    with pytest.raises(Refused, match="with a different payload"):
+    with pytest.raises(RequestRejected, match="with a different payload"):
         begin(shop, "more")
 
 
@@ -98,7 +98,7 @@ def runs(shop):
 async def test_a_callback_is_answered_with_any_text_or_with_an_error_in_json(shop, runs):
     one, other = begin(shop), begin(shop, id="e2")
     await runs.answer(asked(shop, one), "succeed", b"any text")
-    with pytest.raises(Refused, match="The error is not valid JSON"):
+    with pytest.raises(RequestRejected, match="The error is not valid JSON"):
         await runs.answer(asked(shop, other), "fail", b"no")
     await runs.answer(asked(shop, other), "fail", b'{"ErrorMessage": "no"}')
     assert (ended(shop, one).result, ended(shop, other).error["ErrorMessage"]) == ('"any text"', "no")
@@ -107,14 +107,14 @@ async def test_a_callback_is_answered_with_any_text_or_with_an_error_in_json(sho
 async def test_a_list_of_runs_has_those_that_can_be_read(shop, runs):
     run, get = ended(shop, begin(shop, 1)), shop.objects.get
     shop.objects.get = lambda key: get(key) if run.id in key else Mock(side_effect=AWAY)()
-    assert await runs.standings([run.id, "unread"]) == {run.id: {}, "unread": {}}
+    assert await runs.progress_by_run([run.id, "unread"]) == {run.id: {}, "unread": {}}
 
 
 @cases("", "it lets several writers be first")
 def test_numbers_tell_of_storage_that_new_functions_are_refused_on(why, shop):
     runs = DurableRuns(shop.executions, shop.functions, 1, lambda: why)
-    runs.round()
-    assert runs.numbers().is_storage_unsafe == bool(why)
+    runs.run_once()
+    assert runs.metrics().is_storage_unsafe == bool(why)
     runs.close(0)
 
 
@@ -125,8 +125,8 @@ def test_numbers_tell_of_storage_that_new_functions_are_refused_on(why, shop):
 )
 async def test_a_checkpoint_waits_for_storage_that_is_away(patience, ends, tries, shop, runs, monkeypatch):
     """Without an answer the SDK gives up, and the step that has ended would be carried out again."""
-    monkeypatch.setattr(requests, "STORAGE_SECONDS", patience)
-    monkeypatch.setattr(requests, "STORAGE_PAUSE", 0)
+    monkeypatch.setattr(requests, "STORAGE_RETRY_SECONDS", patience)
+    monkeypatch.setattr(requests, "STORAGE_PAUSE_SECONDS", 0)
     tried = Mock(side_effect=[AWAY] * 3 + ["recorded"])
     shop.executions.checkpoint = lambda *request: (ends and runs.close(0), tried())[1]
     with pytest.raises(DependencyUnavailable) if tries == 1 else contextlib.nullcontext():

@@ -7,7 +7,7 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 
 from automation.durable.journal import Journal
-from automation.durable.orchestrator import Executions
+from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
 from service import durable_sdk_api
 from service.doors import SERVICE
@@ -22,7 +22,7 @@ def executions():
     """A replica whose handler runs until the test ends."""
     released = threading.Event()
     platform = handlers.Platform(f=lambda event, context: released.wait(60))
-    executions = Executions(Journal(MemoryObjects()), platform)
+    executions = Orchestrator(Journal(MemoryObjects()), platform)
     platform.client = handlers.Client(executions)
     yield executions
     released.set()

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from automation.durable import journal as journals
-from automation.durable.journal import JOURNALS, Due, Journal, OpenRun, OpenRuns
+from automation.durable.journal import JOURNALS, Journal, OpenRun, OpenRuns, Timer
 from automation.durable.run_state import STOPPED_BY
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
@@ -67,7 +67,7 @@ def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(jou
 def test_a_snapshot_spares_most_entries_and_a_journal_without_new_ones_takes_one_request(journal, bucket):
     made = steps(600)
     stale = keep(journal, made, 2)
-    journal.keep_snapshot(keep(journal, made, 553))
+    journal.put_snapshot(keep(journal, made, 553))
     keep(journal, made)
     for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
         read, found = reads(bucket), find()
@@ -78,9 +78,9 @@ def test_a_snapshot_spares_most_entries_and_a_journal_without_new_ones_takes_one
 
 def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
     """Whoever reads it between two deletions must not call its function again."""
-    journal.keep_snapshot(keep(journal, steps(3).add(STOPPED_BY)))
+    journal.put_snapshot(keep(journal, steps(3).add(STOPPED_BY)))
     found, delete = [], bucket.delete
-    bucket.delete = lambda key: (delete(key), found.append(Journal(bucket).read("r1")))
+    bucket.delete = lambda key: (delete(key), found.append(Journal(bucket).load("r1")))
     journal.delete("r1")
     assert (bucket.objects, {run.status for run in found if run} <= {"STOPPED"}) == ({}, True)
 
@@ -92,28 +92,28 @@ def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
     a_deleted_run_with_this_name=lambda data: data.update(secret="another", operations=[]),
 )
 def test_a_snapshot_of_another_version_or_run_does_not_count(change, journal, bucket):
-    journal.keep_snapshot(run := keep(journal, steps(3)))
+    journal.put_snapshot(run := keep(journal, steps(3)))
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
     assert journal.read("r1").snapshot() == run.snapshot()
 
 
 def test_dues_come_in_the_order_of_their_moments(journal):
-    dues = [Due(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
+    dues = [Timer(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
     for due in reversed(dues):
-        journal.put_due(due)
+        journal.put_timer(due)
     assert (list(journal.due(3600.0)), list(journal.due(9000.0, since=3600.0))) == (dues[:3], dues[2:])
-    journal.delete_due(dues[1])
-    assert [journal.has_due(due) for due in dues] == [True, False, True, True]
+    journal.delete_timer(dues[1])
+    assert [journal.has_timer(due) for due in dues] == [True, False, True, True]
 
 
 def test_open_runs_are_limited_for_each_function(bucket, monkeypatch):
-    monkeypatch.setattr(journals, "MOST", 3)
+    monkeypatch.setattr(journals, "MAX_OPEN_RUNS", 3)
     runs, function, longer = OpenRuns(bucket), FunctionId("acme", "order"), FunctionId("acme", "orders")
     for revision, run in [(2, "a"), (2, "f"), (10, "b")]:
         runs.add(function, OpenRun(revision, run))
     runs.add(longer, OpenRun(3, "c"))
     assert runs.revisions(function) == {2, 10}
-    runs.require_room(longer)
+    runs.require_capacity(longer)
     with pytest.raises(Saturated, match="acme/order has 3 unfinished runs"):
-        runs.require_room(function)
+        runs.require_capacity(function)

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.durable.journal import DUE, JOURNALS, SILENT_SECONDS, Journal, Replicas
-from automation.durable.operations import Refused
-from automation.durable.orchestrator import DURABLE_SECONDS, Executions, Outcome
+from automation.durable.journal import DUE, HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, Journal, ReplicaLiveness
+from automation.durable.operations import RequestRejected
+from automation.durable.orchestrator import DURABLE_SECONDS, InvocationOutcome, Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.entries import step
@@ -29,7 +29,7 @@ class Node(Process):
         self.journal = Journal(
             BucketClient(bucket, self, lambda _, *request: self.on_request(*request)), self
         )
-        self.runs = Executions(self.journal, Mock(invoke=self._invoke, longest_call=lambda _: 600), self)
+        self.runs = Orchestrator(self.journal, Mock(invoke=self._invoke, longest_call=lambda _: 600), self)
 
     def call(self, work, *arguments):
         """Run a request in this replica, and return its result."""
@@ -39,14 +39,14 @@ class Node(Process):
         return future.result()
 
     def respond(self, status):
-        self._outcomes.append(Outcome({"Status": status}))
+        self._outcomes.append(InvocationOutcome({"Status": status}))
         self._responded.set()
 
     def start_rounds(self):
         def run_rounds():
             while True:
                 with suppress(DependencyUnavailable):
-                    self.runs.round()
+                    self.runs.run_once()
                 self.sleep(DURABLE_SECONDS)
 
         self.spawn(run_rounds)
@@ -90,9 +90,9 @@ def test_a_replica_that_wakes_after_a_takeover_rejects_its_own_call(scheduler, f
     second.start_rounds()
     scheduler.run(60)
     assert len(second.tokens) == 1
-    with pytest.raises(Refused, match="Invalid checkpoint token"):
+    with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         first.call(first.runs.state, run.arn, first.tokens[0], 0, 0)
-    with pytest.raises(Refused, match="Invalid checkpoint token"):
+    with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         first.call(first.runs.checkpoint, "r1", first.tokens[0], [step()])
     first.respond("SUCCEEDED")
     scheduler.run(1)
@@ -102,11 +102,11 @@ def test_a_replica_that_wakes_after_a_takeover_rejects_its_own_call(scheduler, f
 def test_a_call_that_starts_late_renews_its_lease(scheduler, first, second, run):
     first.kill()
     second.start_rounds()
-    scheduler.run(SILENT_SECONDS - 1)
+    scheduler.run(HEARTBEAT_TIMEOUT_SECONDS - 1)
     second.call(second.runs.state, run.arn, first.tokens[0], 0, 0)
-    scheduler.run(SILENT_SECONDS - 1)
+    scheduler.run(HEARTBEAT_TIMEOUT_SECONDS - 1)
     assert not second.tokens
-    scheduler.run(SILENT_SECONDS)
+    scheduler.run(HEARTBEAT_TIMEOUT_SECONDS)
     assert len(second.tokens) == 1
 
 
@@ -125,7 +125,7 @@ def test_a_call_of_a_deleted_run_is_rejected(scheduler, bucket, first, run):
     first.pause(3600)
     bucket.objects.clear()
     scheduler.run(3600)
-    with pytest.raises(Refused, match="does not exist"):
+    with pytest.raises(RequestRejected, match="does not exist"):
         first.call(first.runs.state, run.arn, first.tokens[0], 0, 0)
 
 
@@ -139,7 +139,7 @@ def test_a_storage_incident_expires_no_lease(scheduler, bucket, first, second, r
     scheduler.run(120)
     assert not second.tokens
     first.kill()
-    scheduler.run(2 * SILENT_SECONDS)
+    scheduler.run(2 * HEARTBEAT_TIMEOUT_SECONDS)
     assert len(second.tokens) == 1
 
 
@@ -171,7 +171,7 @@ def test_the_cleanup_of_a_failed_start_spares_its_retry(scheduler, bucket, first
     scheduler.run(80)
     assert second.paused_until > scheduler.now
     third = Node(bucket, "third")
-    third.call(third.runs.begin, "r1", RUN)
+    third.call(third.runs.start, "r1", RUN)
     scheduler.run(30)
     assert third.call(third.journal.has, "r1")
 
@@ -179,12 +179,12 @@ def test_the_cleanup_of_a_failed_start_spares_its_retry(scheduler, bucket, first
 @pytest.mark.parametrize("clock_offset", [-1000, 0, 1000])
 def test_a_busy_replica_lives_whatever_its_clock_says(scheduler, first, second, clock_offset):
     first.time = lambda: scheduler.now + clock_offset
-    replica = first.call(Replicas(first.journal, lambda: True, system=first).sign)
-    watcher = Replicas(second.journal, lambda: False, system=second)
+    replica = first.call(ReplicaLiveness(first.journal, lambda: True, system=first).live_id)
+    watcher = ReplicaLiveness(second.journal, lambda: False, system=second)
 
     def watch():
         scheduler.run(DURABLE_SECONDS)
-        return second.call(watcher.lives, replica)
+        return second.call(watcher.is_alive, replica)
 
     assert all(watch() for _ in range(10))
     first.kill()
@@ -193,10 +193,10 @@ def test_a_busy_replica_lives_whatever_its_clock_says(scheduler, first, second, 
 
 def test_a_silent_replica_takes_a_new_id_and_renews_the_old_one_for_open_calls(scheduler, first):
     callers = set()
-    replicas = Replicas(first.journal, lambda: True, lambda: callers, first)
-    callers.add(old := first.call(replicas.sign))
+    replicas = ReplicaLiveness(first.journal, lambda: True, lambda: callers, first)
+    callers.add(old := first.call(replicas.live_id))
     first.pause(20)
-    new = first.call(replicas.sign)
+    new = first.call(replicas.live_id)
     scheduler.run(30)
-    assert (new != old, replicas.is_own(old), replicas.lives(old)) == (True, True, False)
-    assert first.call(first.journal.sign, old) > scheduler.now - SILENT_SECONDS
+    assert (new != old, replicas.is_own(old), replicas.is_alive(old)) == (True, True, False)
+    assert first.call(first.journal.sign, old) > scheduler.now - HEARTBEAT_TIMEOUT_SECONDS

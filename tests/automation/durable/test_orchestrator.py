@@ -11,9 +11,9 @@ from aws_durable_execution_sdk_python.config import CallbackConfig, Duration, In
 from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 
 from automation.durable import orchestrator, run_state
-from automation.durable.journal import DUE, Due, Journal
-from automation.durable.operations import Refused, Update
-from automation.durable.orchestrator import Executions, Outcome, Wakeups
+from automation.durable.journal import DUE, Journal, Timer
+from automation.durable.operations import RequestRejected, Update
+from automation.durable.orchestrator import InvocationOutcome, Orchestrator, Wakeups
 from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.buckets import Bucket
@@ -29,12 +29,14 @@ def short_seconds(monkeypatch):
     """Have a second take a tenth of one, as the SDK knows no shorter waits."""
     seconds = Update.seconds
     monkeypatch.setattr(Update, "seconds", lambda *arguments: seconds(*arguments) / 10)
-    monkeypatch.setattr(orchestrator, "WATCH_SECONDS", 0.02)
-    monkeypatch.setattr(orchestrator, "SPREAD_SECONDS", 0.0)  # replicas look after a run at the same moment
-    monkeypatch.setattr(run_state, "LONGEST_PAUSE", 0.05)
+    monkeypatch.setattr(orchestrator, "WAIT_POLL_SECONDS", 0.02)
+    monkeypatch.setattr(
+        orchestrator, "TAKEOVER_JITTER_SECONDS", 0.0
+    )  # replicas look after a run at the same moment
+    monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 0.05)
 
 
-class Replica(Executions):
+class Replica(Orchestrator):
     """Looks after the runs in its `bucket` every so many seconds."""
 
     def __init__(self, bucket, platform, every):
@@ -47,7 +49,7 @@ class Replica(Executions):
     def make_rounds(self, every):
         while not self.has_ended.wait(every):
             with contextlib.suppress(DependencyUnavailable):
-                self.round()
+                self.run_once()
 
     def close(self, grace_seconds=0.0):
         if not self.has_ended.is_set():
@@ -102,7 +104,7 @@ def calling(executions, platform):
 def left_behind(bucket, run, seconds_ago, by="gone", **about):
     """Have a run there that a replica began before it ended."""
     at = time.time() - seconds_ago
-    Journal(bucket).put_due(Due(int(at * 1000), run, by))
+    Journal(bucket).put_timer(Timer(int(at * 1000), run, by))
     Journal(bucket).append(run, 0, Entry(BEGUN, min(at, time.time()), {"secret": "s", **begun(**about)}))
 
 
@@ -150,11 +152,11 @@ def test_a_callback_ends_by_silence_after_its_last_heartbeat(replica):
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
     executions.begin("r1", begun())
     (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
-    with pytest.raises(Refused, match="Invalid callback id"):
+    with pytest.raises(RequestRejected, match="Invalid callback id"):
         executions.answer(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
     executions.answer(callback.callback_id, "heartbeat", None, None)
     assert "Callback timed out" in executions.wait("r1", 60).error["ErrorMessage"]
-    with pytest.raises(Refused) as late:
+    with pytest.raises(RequestRejected) as late:
         executions.answer(callback.callback_id, "succeed", "yes", None)
     assert (late.value.status, late.value.kind) == (400, "CallbackTimeoutException")
 
@@ -163,7 +165,7 @@ def test_a_run_begins_once_for_repeated_events_and_leaves_no_signs_of_its_replic
     platform = Platform(f=waiting)
     one, other = replica(platform, 0.1), replica(platform, 0.1)
     assert [each.begin("r1", begun(payload=1)).id for each in (one, other, one)] == ["r1"] * 3
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         other.begin("r1", begun(payload=2))
     assert (other.wait("r1", 60).result, refused.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
     until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
@@ -196,8 +198,8 @@ def test_a_call_may_end_while_its_replica_ends(replica, held, goes_on):
 def test_a_call_that_outlasts_its_replica_is_not_made_beside_itself(
     longest, told, result, calls, replica, held, monkeypatch
 ):
-    monkeypatch.setattr(orchestrator, "CLOCKS_SECONDS", 0.0)
-    held.longest_call = lambda execution: longest
+    monkeypatch.setattr(orchestrator, "CLOCK_SKEW_SECONDS", 0.0)
+    held.invocation_timeout = lambda execution: longest
     token = calling(first := replica(held, 0.5), held)
     first.close()
     other = replica(held)
@@ -205,7 +207,7 @@ def test_a_call_that_outlasts_its_replica_is_not_made_beside_itself(
         other.report("r1", token, {"Status": "SUCCEEDED", "Result": told})
     run = other.wait("r1", 60 if result else 0.3)
     assert (run.result, run.failures, len(held.calls)) == (result, 0, calls)
-    with pytest.raises(Refused) if result else contextlib.nullcontext():
+    with pytest.raises(RequestRejected) if result else contextlib.nullcontext():
         other.report("r1", token)
 
 
@@ -235,7 +237,11 @@ def test_a_checkpoint_whose_answer_is_lost_is_recorded_once(replica):
 
 
 def test_a_function_that_is_away_is_called_again(replica):
-    tries = [Outcome(is_unreached=True), DependencyUnavailable("no state"), Outcome({"Status": "SUCCEEDED"})]
+    tries = [
+        InvocationOutcome(is_unreached=True),
+        DependencyUnavailable("no state"),
+        InvocationOutcome({"Status": "SUCCEEDED"}),
+    ]
     (platform := Platform()).invoke = Mock(side_effect=tries)
     assert (run_on(replica(platform)).status, platform.invoke.call_count) == ("SUCCEEDED", 3)
 
@@ -257,8 +263,8 @@ def test_a_function_is_called_once_though_the_storage_does_not_answer(replica, b
 
 
 def test_runs_of_one_third_party_leave_room_for_others_and_go_on_later(replica, bucket, goes_on, monkeypatch):
-    monkeypatch.setattr(orchestrator, "CALLS", 4)
-    monkeypatch.setattr(orchestrator, "MOST_AWAITED", 5)
+    monkeypatch.setattr(orchestrator, "MAX_CONCURRENT_INVOCATIONS", 4)
+    monkeypatch.setattr(orchestrator, "MAX_SCHEDULED_TIMERS", 5)
     platform = Platform(slow=lambda event, context: goes_on.wait(60), quick=lambda event, context: event)
     for number in range(12):
         left_behind(bucket, f"s{number}", 60, by="", function="slow")
@@ -273,22 +279,22 @@ def test_runs_of_one_third_party_leave_room_for_others_and_go_on_later(replica, 
 
 
 def test_a_replica_without_room_leaves_runs_to_others(replica, held, monkeypatch):
-    monkeypatch.setattr(orchestrator, "CALLS", 2)
+    monkeypatch.setattr(orchestrator, "MAX_CONCURRENT_INVOCATIONS", 2)
     full, _ = replica(held, 0.5), replica(free := Platform(f=lambda event, context: 1))
     calling(full, held)
     assert (run_on(full, "r2").result, held.calls, free.calls) == ("1", ["r1"], ["r2"])
 
 
 def test_runs_that_a_busy_function_refused_go_on_as_soon_as_it_answers_others(replica, monkeypatch):
-    monkeypatch.setattr(run_state, "LONGEST_PAUSE", 600.0)
+    monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 600.0)
     platform, places = Platform(), threading.Semaphore(5)
 
     def invoke(*call):
         if not places.acquire(blocking=False):
-            return Outcome(is_unreached=True)
+            return InvocationOutcome(is_unreached=True)
         time.sleep(0.05)
         places.release()
-        return Outcome({"Status": "SUCCEEDED"})
+        return InvocationOutcome({"Status": "SUCCEEDED"})
 
     platform.invoke, executions = invoke, replica(platform, 0.5)
     for number in range(60):
@@ -309,7 +315,7 @@ def test_a_replica_that_knows_an_old_state_gives_further_operations(replica, hel
 def test_an_ended_run_is_deleted_after_its_time(replica, bucket):
     (executions := replica(Platform(f=lambda event, context: 1))).begin("r1", begun(retention_days=0))
     until(lambda: not [key for key in list(bucket.objects) if "r1" in key])
-    with pytest.raises(Refused, match="does not exist"):
+    with pytest.raises(RequestRejected, match="does not exist"):
         executions.find("r1")
 
 

@@ -6,7 +6,7 @@ from dataclasses import asdict
 import pytest
 
 from automation.durable import run_state
-from automation.durable.operations import Refused, plain
+from automation.durable.operations import RequestRejected, decode_payload
 from automation.durable.run_state import ANSWERED, STOPPED_BY, UNREACHED, Execution
 from tests.automation.durable.entries import Journal, asleep, callback, retry, step, update, wait, working
 from tests.automation.tables import cases
@@ -112,11 +112,11 @@ def test_a_token_records_once_while_its_call_and_run_go_on_and_only_its_call_rep
     journal = Journal().call()
     used = journal.run.token
     answer, unused = list(journal.checkpoint(wait(10)).told.values()), journal.run.token
-    with pytest.raises(Refused, match="Invalid checkpoint token"):
+    with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=used)
     assert journal.run.repeated(used, [wait(11)]) is None
     assert then(journal).run.repeated(used, [wait(10)]) == (answer if is_repeated else None)
-    with pytest.raises(Refused, match="Invalid checkpoint token"):
+    with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=unused)
     assert "2" not in journal.run.operations
 
@@ -132,7 +132,7 @@ def test_a_callback_without_an_answer_times_out(options, heartbeats, seconds, ki
     for _ in range(heartbeats):
         assert journal.after(9).answer("heartbeat")["1"].is_open
     journal.now = journal.run.next_at
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         journal.answer()
     assert (journal.now, refused.value.kind) == (1000 + seconds, "CallbackTimeoutException")
     assert (journal["1"].status, journal["1"].error["ErrorType"]) == ("TIMED_OUT", kind)
@@ -142,15 +142,15 @@ def test_a_callback_is_answered_once_and_by_its_own_id_only():
     journal = asleep(callback("1"), callback("2")).answer(payload="first")
     first, second = journal["1"].callback_id, journal["2"].callback_id
     journal.run.check_callback(second)
-    with pytest.raises(Refused, match="already completed"):
+    with pytest.raises(RequestRejected, match="already completed"):
         journal.answer(payload="second")
-    with pytest.raises(Refused, match="Invalid callback id"):
+    with pytest.raises(RequestRejected, match="Invalid callback id"):
         journal.run.check_callback(second[: len(second) // 2] + first[len(first) // 2 :])
     for text in ("", "äöü", "c29tZXRoaW5n", "not base64", "YS5iLmMuZA=="):
-        with pytest.raises(Refused, match="Invalid callback id"):
-            run_state.run_of_callback(text)
+        with pytest.raises(RequestRejected, match="Invalid callback id"):
+            run_state.parse_callback_id(text)
     assert (journal["1"].status, journal["1"].payload) == ("SUCCEEDED", "first")
-    assert run_state.run_of_callback(first) == ("r1", "1")
+    assert run_state.parse_callback_id(first) == ("r1", "1")
 
 
 def test_the_end_of_a_called_function_wakes_the_run_though_replicas_tell_it_twice():
@@ -180,7 +180,7 @@ def test_the_end_of_a_called_function_wakes_the_run_though_replicas_tell_it_twic
     ([step("START", "a"), step("START", ParentId="a")], "Invalid parent"),
 )
 def test_a_wrong_update_is_refused_with_the_reason(updates, message):
-    with pytest.raises(Refused, match=message):
+    with pytest.raises(RequestRejected, match=message):
         working(*updates)
 
 
@@ -195,7 +195,7 @@ def test_results_of_the_largest_sizes_are_taken():
 def test_a_run_records_up_to_its_limits(limit, value, updates, message, monkeypatch):
     monkeypatch.setattr(run_state, limit, value)
     journal = working(*updates)
-    with pytest.raises(Refused, match=message):
+    with pytest.raises(RequestRejected, match=message):
         journal.checkpoint(step(id="one more", Payload="x" * 10))
 
 
@@ -208,7 +208,7 @@ def test_a_run_records_up_to_its_limits(limit, value, updates, message, monkeypa
     too_deep=("[" * 5000, "[" * 5000),
 )
 def test_results_are_told_as_the_code_returned_them(text, value):
-    assert plain(text) == value
+    assert decode_payload(text) == value
 
 
 def test_operations_in_an_ended_context_are_not_replayed():
@@ -231,7 +231,7 @@ def test_the_history_tells_what_happened_and_names_calls_as_their_log_lines_do(c
 
 def seen(run, entry=None):
     """Add an entry; return what the handler learns, and all that the run holds."""
-    told = entry and [each.wire() for each in run.apply(entry)]
+    told = entry and [each.to_wire() for each in run.apply(entry)]
     held = vars(run) | {"_moments": run.next_at}  # of that heap only the first counts
     return told, json.dumps(held, default=asdict, sort_keys=True)
 
@@ -242,7 +242,7 @@ def test_a_snapshot_stands_for_the_entries_before_it():
     life.after(4).answer("heartbeat", "c").detach(9).fail_call().after(2).call().add(UNREACHED, call="c1")
     life.move(2).call().answer(id="d", payload='"ü"', by="ada").checkpoint(step("START"), step()).end_call()
     life.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
-    first, *later = life.end_call("FAILED", Result="1", Error={}).add(run_state.TOLD).entries
+    first, *later = life.end_call("FAILED", Result="1", Error={}).add(run_state.REPORTED).entries
     whole, restored = Execution("r1", first), []
     for entry in later:
         expected = seen(whole, entry)

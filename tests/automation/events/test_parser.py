@@ -5,9 +5,9 @@ import itertools
 from operator import attrgetter
 
 from automation.events import model
-from automation.events.field_readers import MAX_PROBLEMS, refusal
+from automation.events.field_readers import MAX_PROBLEMS, validation_error
 from automation.events.model import FunctionId
-from automation.events.parser import NOT_SERVED, SERVED, label
+from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES, metric_label
 from automation.events.scan_policy import Scan
 from automation.events.types import LEGACY, NEWER, PING, TYPES, convert
 from automation.functions.pods import event_lines
@@ -49,23 +49,23 @@ EVENTS = {
 """Data of each type, and the class of its event or the kind of its notice."""
 
 
-@cases(*sorted({*SERVED, *EVENTS}))
+@cases(*sorted({*ACCEPTED_TYPES, *EVENTS}))
 def test_types_that_are_served_become_their_events(name):
     data, kind = EVENTS[name]
     event = read(name, data)
     assert (event.kind if type(event) is model.Notice else type(event)) == kind
-    assert event.meta.type == label(name) == name
+    assert event.meta.type == metric_label(name) == name
 
 
-@cases(*sorted(NOT_SERVED), "build.start", START + ".reply", long="x" * 1024)
+@cases(*sorted(UNACCEPTED_TYPES), "build.start", START + ".reply", long="x" * 1024)
 def test_other_types_are_rejected_with_the_reason_and_the_accepted_types(name):
-    is_own = name in NOT_SERVED
+    is_own = name in UNACCEPTED_TYPES
     reason = "the platform sends it but does not accept it" if is_own else "is not a known event type"
     if name.endswith(("build.progressing", "service.scaled", "audit.access")):
         reason = "is reserved: the platform neither accepts nor sends it (see … instead)"
     with refused(f"{reason}; allowed: {START}") as error:
         read(name, IDS)
-    assert (len(error.value.message) < 2000, label(name)) == (True, name if is_own else "unknown")
+    assert (len(error.value.message) < 2000, metric_label(name)) == (True, name if is_own else "unknown")
 
 
 def test_attributes_are_kept_and_times_are_in_utc():
@@ -169,9 +169,15 @@ def test_data_is_held_to_the_version_that_it_names(kind, data, schema, told):
 
 
 def test_a_refusal_lists_each_problem_once_up_to_a_limit_and_repeats_no_long_value():
-    found, secret = refusal([f"problem {number}" for number in range(MAX_PROBLEMS + 1)] * 2), "s" * 5000
+    found, secret = (
+        validation_error([f"problem {number}" for number in range(MAX_PROBLEMS + 1)] * 2),
+        "s" * 5000,
+    )
     assert found.message == f"the event has {MAX_PROBLEMS + 1} problems; see details"
-    assert (len(found.details), refusal(["id: missing"] * 2).message) == (MAX_PROBLEMS, "id: missing")
+    assert (len(found.details), validation_error(["id: missing"] * 2).message) == (
+        MAX_PROBLEMS,
+        "id: missing",
+    )
     data = {"third_party_id": secret, "parser_id": {"password": secret}, "language": [secret]}
     assert max(map(len, problems(START, data))) < 400
 

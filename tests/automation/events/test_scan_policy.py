@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from automation.events.scan_policy import Finding, Scan, refusal
+from automation.events.scan_policy import Finding, Scan, check_scan
 from components.settings.scan import ALLOW, ScanSettings
 from tests.automation import worlds
 from tests.automation.functions.stories import Function, built, rollback, start
@@ -36,11 +36,11 @@ def test_a_function_stays_at_its_revision_when_the_policy_refuses_its_new_image(
 
 
 def test_a_refusal_has_counts_and_the_worst_finding_with_its_remedy_or_says_why_there_is_no_scan():
-    told = refusal(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message
+    told = check_scan(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message
     assert told.startswith("1 CRITICAL, 2 HIGH: the scan policy blocks images with HIGH findings")
     assert told.endswith("such as CVE-1 in openssl 3.0 (fixed in 3.1)")
-    assert refusal(HIGH, BAD).message.endswith("openssl 3.0 (no fix available)")
-    assert "no database" in refusal(HIGH, BROKEN).message
+    assert check_scan(HIGH, BAD).message.endswith("openssl 3.0 (no fix available)")
+    assert "no database" in check_scan(HIGH, BROKEN).message
 
 
 def test_the_ten_worst_findings_stay_until_another_build_and_a_rollback_needs_no_scan():

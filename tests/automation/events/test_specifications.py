@@ -4,7 +4,7 @@ import json
 from dataclasses import replace
 
 from automation.events.configuration import (
-    EVERYTHING,
+    ALL_FIELDS,
     Configuration,
     Durable,
     FailureLimit,
@@ -12,10 +12,10 @@ from automation.events.configuration import (
     RolloutPolicy,
     Schedule,
     SecretVariable,
-    cores,
-    octets,
+    parse_cpu,
+    parse_memory,
 )
-from automation.functions.plan_summary import summary
+from automation.functions.plan_summary import summarize_plan
 from automation.functions.plans import Plan
 from tests.automation import worlds
 from tests.automation.events import reading
@@ -67,7 +67,7 @@ LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu",
 @cases(
     ({}, {"source_bucket": "code", "source_prefix": "acme/greeter/"}),
     ({}, {"code": None, "image": "", "jobs": None}),
-    ({}, {"language": "python", "runtime": "python3.12", "said": EVERYTHING, "reason": "ticket 42"}),
+    ({}, {"language": "python", "runtime": "python3.12", "said": ALL_FIELDS, "reason": "ticket 42"}),
     ({"runtime": {}}, {"language": None, "handler": ""}),
     *((handler(name), {"handler": name, "runtime": None}) for name in HANDLERS.split()),
     (source("minio", endpoint="m:9000", **BUCKET), {"source_bucket": "code", "source_endpoint": "m:9000"}),
@@ -279,8 +279,8 @@ def test_variables_are_measured_in_bytes(character):
 
 
 def test_quantities_are_numbers_of_cores_and_of_bytes():
-    assert [*map(cores, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
-    assert [*map(octets, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
+    assert [*map(parse_cpu, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
+    assert [*map(parse_memory, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
 
 
 DAILY = {"schedules": [schedule()]}
@@ -308,5 +308,5 @@ SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"
 def test_a_plan_lists_what_changes_of_a_specification_and_nothing_else(old, new, line):
     deployments = (replace(worlds.deployment(), configuration=read(one).configuration) for one in (old, new))
     before, after = (replace(worlds.running(), deployment=one) for one in deployments)
-    lines = summary(before, after, after, Plan(version="", steps=()), None)
+    lines = summarize_plan(before, after, after, Plan(version="", steps=()), None)
     assert [f"{one.about}: {one.text}" for one in lines] == [line]

@@ -9,7 +9,14 @@ import pytest
 import yaml
 
 from automation.events import cron
-from automation.events.filters import Failure, InvalidExpression, InvalidFilter, compiled, dialect, holds
+from automation.events.filters import (
+    EvaluationError,
+    InvalidExpression,
+    InvalidFilter,
+    compile_expression,
+    evaluates_true,
+    parse_filter,
+)
 from automation.events.triggers import is_schedule, matcher, types_of
 from tests.automation.tables import cases, refused
 from textfiles.yaml import loader
@@ -34,15 +41,15 @@ EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
 )
 def test_a_filter_that_is_none_is_refused_with_the_place_and_what_is_allowed(given, problem):
     with refused(problem, InvalidFilter):
-        dialect(given)
+        parse_filter(given)
 
 
 def test_filters_accept_by_true_only_and_never_by_an_attribute_that_an_event_lacks():
-    assert holds(compiled("type = 'test'"), EVENT)
-    assert not holds(compiled("type"), {**EVENT, "type": "true"})
-    assert not holds(compiled("missing != 'a'"), EVENT)
+    assert evaluates_true(compile_expression("type = 'test'"), EVENT)
+    assert not evaluates_true(compile_expression("type"), {**EVENT, "type": "true"})
+    assert not evaluates_true(compile_expression("missing != 'a'"), EVENT)
     assert not matcher({"subject": "*"})(EVENT)
-    assert not dialect({"prefix": {"total": "1"}})(EVENT)
+    assert not parse_filter({"prefix": {"total": "1"}})(EVENT)
 
 
 def test_the_types_of_an_entry_are_found_in_its_filters_too():
@@ -57,12 +64,12 @@ def test_expressions_have_the_results_of_the_specifications_cases(path):
         expression = str(case["expression"])  # YAML makes other values of some, such as TRUE and 0
         if case.get("error") in ("parse", "missingFunction"):
             with pytest.raises(InvalidExpression):
-                compiled(expression)
+                compile_expression(expression)
             continue
         event = {**EVENT, **(case.get("event") or {}), **(case.get("eventOverrides") or {})}
         try:
-            value, error = compiled(expression)(event), None
-        except Failure as failure:
+            value, error = compile_expression(expression)(event), None
+        except EvaluationError as failure:
             value, error = failure.value, failure.kind
         assert (value, type(value), error) == (case["result"], type(case["result"]), case.get("error")), case
 
@@ -72,10 +79,13 @@ def test_like_agrees_with_a_regular_expression_and_takes_linear_time():
         return ["".join(one) for size in range(most + 1) for one in itertools.product(letters, repeat=size)]
 
     for pattern in (*words("ab%_", 3), "%a_%b%", "a%ab%_b"):
-        like, plain = compiled(f"subject LIKE '{pattern}'"), pattern.replace("_", ".").replace("%", ".*")
+        like, plain = (
+            compile_expression(f"subject LIKE '{pattern}'"),
+            pattern.replace("_", ".").replace("%", ".*"),
+        )
         for text in words("ab", 5):
-            assert holds(like, {"subject": text}) is bool(re.fullmatch(plain, text)), (pattern, text)
-    assert not holds(compiled(f"subject LIKE '{'%a' * 50}b'"), {"subject": "a" * 1000})
+            assert evaluates_true(like, {"subject": text}) is bool(re.fullmatch(plain, text)), (pattern, text)
+    assert not evaluates_true(compile_expression(f"subject LIKE '{'%a' * 50}b'"), {"subject": "a" * 1000})
 
 
 @cases(
@@ -95,7 +105,7 @@ def test_like_agrees_with_a_regular_expression_and_takes_linear_time():
 def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, after, moments):
     moment = datetime.datetime.fromisoformat(f"2026-{after}Z")
     for expected in moments:
-        moment = cron.parse(text, zone).after(moment)
+        moment = cron.parse(text, zone).next_after(moment)
         assert (moment and f"{moment:%m-%d %H:%M:%S}") == expected
 
 
@@ -125,4 +135,4 @@ def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, zone, w
     *((text, False) for text in ("0 3 * * 8", "0 3 * * 17", "0 3 * * tea-sun", "0 3 * * 8-7", "")),
 )
 def test_schedules_of_crontabs_become_those_of_ping_sources_or_are_none(written, taken):
-    assert (is_schedule(written) and cron.plain(written)) == taken
+    assert (is_schedule(written) and cron.normalize(written)) == taken

@@ -13,8 +13,8 @@ import pytest
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
-from automation.function_stacks.objects import Objects, differences
-from automation.function_stacks.records import retry
+from automation.function_stacks.objects import ObjectClient, differences
+from automation.function_stacks.records import retry_on_conflict
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import StackMoved
 from components.declarations import Component, Program, kubernetes_resource
@@ -52,7 +52,9 @@ class Site:
     def __init__(self, folder, is_ordered=True, **options):
         self.folder, self.cluster = folder, Cluster()
         self.storage = Storage(FileBackend(folder), StorageOptions(**options))
-        self.stacks = FunctionStacks(self.storage, Objects(self.cluster), "functions", {}, lambda: is_ordered)
+        self.stacks = FunctionStacks(
+            self.storage, ObjectClient(self.cluster), "functions", {}, lambda: is_ordered
+        )
 
     def up(self, declared=None, restore=False, **data):
         declared = declared or maps(**data)
@@ -382,7 +384,7 @@ def test_a_change_is_made_in_place_where_the_cluster_allows_it(version, kind, fi
 )
 def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_chance(error, least, pauses):
     with pytest.raises(error):
-        retry(Mock(side_effect=error("x")), REAL)
+        retry_on_conflict(Mock(side_effect=error("x")), REAL)
     assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
 
 

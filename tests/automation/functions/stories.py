@@ -14,7 +14,7 @@ from automation.events.configuration import Configuration
 from automation.events.model import FunctionPromote
 from automation.functions import record
 from automation.functions.description import describe
-from automation.functions.state import ApplyStack, BuildStatus, FunctionState, Requested, RolloutObserved
+from automation.functions.state import ApplyStack, BuildStatus, EventInput, FunctionState, RolloutObserved
 from automation.functions.state_machine import code_request, decide
 from tests.automation import worlds
 from tests.automation.worlds import at
@@ -77,7 +77,7 @@ class Function:
 
     def _request(self, event, environment):
         event = worlds.with_meta(event, id=event.meta.id or f"step-{len(self.replies)}")
-        request = Requested(event=event, **environment)
+        request = EventInput(event=event, **environment)
         code = code_request(self.state, request, at(self.seconds))
         if code is None:
             return request

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from automation.events.configuration import FailureLimit, Schedule, SecretVariable
 from automation.events.model import FunctionId
-from automation.functions.admission import admit, with_own_image
+from automation.functions.admission import admit, validate_build_image
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
@@ -52,7 +52,9 @@ def test_images_come_from_allowed_registries_and_not_of_others_code(name, usuall
 )
 def test_a_result_without_a_build_brings_only_an_image_that_may_be_its_functions(place, image, told):
     with refused("" if told.startswith(REPOSITORY) else told):
-        event = with_own_image(complete(image_uri=image), settings(build=BuildSettings(source_place=place)))
+        event = validate_build_image(
+            complete(image_uri=image), settings(build=BuildSettings(source_place=place))
+        )
         assert (event.image_uri, event.image_digest) == (told, None if place == "own" else DIGEST)
 
 

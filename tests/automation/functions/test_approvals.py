@@ -5,10 +5,10 @@ from dataclasses import replace
 from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
 from automation.events.model import FunctionId
 from automation.functions import plans
-from automation.functions.approvals import are_one_person, matching_rules, plan_ids
-from automation.functions.plan_summary import summary
+from automation.functions.approvals import is_same_person, matching_rules, plan_ids
+from automation.functions.plan_summary import summarize_plan
 from automation.functions.plans import CodeChange, Demand, FileChange, Plan, Step
-from automation.functions.state import Author, BuildStatus, Handled, Rollout
+from automation.functions.state import Author, BuildStatus, HandledEvent, Rollout
 from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse
 from tests.automation import worlds
@@ -89,10 +89,10 @@ def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, planned, trip
 
 
 def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_scale():
-    found = plans.demand(service(4, "250m", "512Mi", least=1, containers=2))
+    found = plans.service_demand(service(4, "250m", "512Mi", least=1, containers=2))
     assert (found.cores, found.gib, found.always) == (2, 4, 0.25)
     assert found.as_json()["monthly_usd"] == round(found.monthly_usd, 2) > 0
-    assert plans.demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
+    assert plans.service_demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
 
 
 READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
@@ -112,7 +112,7 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 )
 def test_rights_are_listed_by_their_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
-    assert list(map(str, plans.granted(manifest))) == rights
+    assert list(map(str, plans.granted_permissions(manifest))) == rights
 
 
 def test_a_plan_names_the_rights_that_are_gained_and_lost():
@@ -129,7 +129,7 @@ def test_lines_of_code_are_limited_in_size():
 
 
 GROWN = worlds.grown()
-REFUSED = Handled(source="s", id="e", type="t", at=NOW, status="rejected")
+REFUSED = HandledEvent(source="s", id="e", type="t", at=NOW, status="rejected")
 
 
 def id_of(before=GROWN, after=GROWN, planned=NOTHING, code=None, canary=()):
@@ -162,7 +162,7 @@ def fourth(rollout=None, **fields):
 
 def told(after=GROWN, before=GROWN, planned=NOTHING, code=None):
     """Return the lines of a summary; those that ask for attention end with an exclamation mark."""
-    lines = summary(before, after, after, planned, code)
+    lines = summarize_plan(before, after, after, planned, code)
     return [f"{line.about}: {line.text}{'!' * line.attention}" for line in lines]
 
 
@@ -249,4 +249,4 @@ def test_rights_and_cost_ask_for_attention_when_they_grow(before, after, lines):
     no_name=([""], ["", "ann"], False),
 )
 def test_names_of_people_are_compared_in_one_form(some, others, are_one):
-    assert (are_one_person(some, others), are_one_person(others, some)) == (are_one, are_one)
+    assert (is_same_person(some, others), is_same_person(others, some)) == (are_one, are_one)

@@ -6,9 +6,9 @@ from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.state import BuildStatus, ImageScanned, Requested
+from automation.functions.state import BuildStatus, EventInput, ImageScanned
 from automation.functions.state_machine import after_build, decide
-from automation.settings import Limits
+from automation.settings import BuildLimits
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
@@ -16,7 +16,10 @@ from tests.automation.functions.stories import OTHER, Function, built, configure
 from tests.automation.tables import cases
 from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at, deploy
 
-LIMITS, NO_LIMITS = Limits(running=5, third_party=3, waiting=10), Limits(running=0, third_party=0, waiting=0)
+LIMITS, NO_LIMITS = (
+    BuildLimits(running=5, third_party=3, waiting=10),
+    BuildLimits(running=0, third_party=0, waiting=0),
+)
 LOG = "x" * 9000 + "the end"
 PRIORITIES = ("low", "normal", "urgent", "high")
 
@@ -70,7 +73,7 @@ def test_a_priority_overtakes_normal_builds_that_came_up_to_so_many_minutes_earl
     up_to_twice_the_limit=(queue("aaabbcccdd", many("c", 1)), "e", True, False),
 )
 def test_a_new_build_has_room_if_none_waits_for_it_or_if_it_is_small(line, whose, small, room):
-    assert line.has_room(whose, small=small) is room
+    assert line.has_capacity(whose, small=small) is room
 
 
 def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_all_without_places():
@@ -129,7 +132,7 @@ def test_the_forecast_of_a_build_equals_its_end_but_for_image_time_and_scan(befo
     assert replace(real.rollout, began_at=NOW) == foreseen.rollout
     assert (foreseen.configuration.max_scale, foreseen.build.status) == (50, BuildStatus.SUCCEEDED)
     for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
-        assert after_build(state, Requested(event=other), NOW) is state
+        assert after_build(state, EventInput(event=other), NOW) is state
 
 
 def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():

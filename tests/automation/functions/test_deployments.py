@@ -103,7 +103,7 @@ def test_code_that_runs_is_skipped_with_its_failure_if_it_does_not_work():
     assert "is not healthy: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
     reply = NEW.after(start(), built(), crashing(60), start()).reply
     assert "is not healthy: exit code 1; fix the cause, or set `force`" in reply.message
-    assert "is not healthy; fix the cause, or set `force`" in replies.public(reply).message
+    assert "is not healthy; fix the cause, or set `force`" in replies.redact(reply).message
 
 
 def env(**variables):
@@ -139,7 +139,7 @@ def test_handler_event_is_data_for_new_functions_and_stays_until_it_is_named(bef
 )
 def test_a_durable_function_is_deceivable_until_its_wrapper_is_wary(durable, content, wary, deceivable):
     one = replace(worlds.deployment(), content_hash=content, configuration=Configuration(durable=durable))
-    assert replace(worlds.running(), deployment=one, wary=wary).is_deceivable is deceivable
+    assert replace(worlds.running(), deployment=one, wary=wary).has_forgeable_history is deceivable
 
 
 # function.yaml and flags.
@@ -151,8 +151,10 @@ def deployed(state, file=None, flags=None, unset=()):
     data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": {}, "layers": told}
     attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.service.update"}
     event = parse(attributes, data, correlation_id="c", traceparent=None)
-    found = setting_layers.applied(state, state.configuration, event.layers)
-    return replace(setting_layers.without(state, found), configuration=found.configuration), found.notes
+    found = setting_layers.apply_layers(state, state.configuration, event.layers)
+    return replace(
+        setting_layers.apply_to_state(state, found), configuration=found.configuration
+    ), found.notes
 
 
 A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
@@ -271,7 +273,7 @@ def test_a_rollback_runs_the_revision_that_is_meant_as_a_new_one(before, named, 
     after, number = before.after(rollback(named)), before.revision.number + 1
     assert (after.revision.number, after.revision.restored) == (number, meant)
     assert (after.reply.fields["restored"], after.revision.cause) == (meant, after.reply.fields["event_id"])
-    assert after.revision.runs_as(before.state.numbered(meant))
+    assert after.revision.runs_as(before.state.find_deployment(meant))
     assert after.state.previous == before.state.deployments
     assert f"is being rolled back to revision {meant} as revision {number}" in after.reply.message
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.events.configuration import JobLimits
-from automation.events.parser import SERVED, foreign, parse
+from automation.events.parser import ACCEPTED_TYPES, parse, parse_custom_event
 from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
 from automation.functions.state import BuildStatus, Phase, RemoveStack, TombstoneExpired
@@ -219,10 +219,12 @@ OPERATORS_SEND_AGAIN = {
 def event(kind, data, **attributes):
     named = {"id": "1", "source": "ann", "type": kind, "subject": "acme/hello", **attributes}
     data = {"third_party_id": "acme", "parser_id": "hello", **data}
-    return (parse if kind in SERVED else foreign)(named, data, correlation_id="c", traceparent=None)
+    return (parse if kind in ACCEPTED_TYPES else parse_custom_event)(
+        named, data, correlation_id="c", traceparent=None
+    )
 
 
-@cases(*SERVED)
+@cases(*ACCEPTED_TYPES)
 def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
     status = "failed" if kind.endswith(("build.failed", "timeout")) else "success"
     spec = {"source": {"type": "image", "image": {"repository": "registry.test/functions", "tag": "a"}}}
@@ -253,12 +255,12 @@ def test_what_is_sent_again_needs_the_right_for_what_it_chooses(kind, data, attr
 @cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "its subscribers"))
 def test_an_event_is_answered_with_the_functions_that_it_starts(takers, named):
     meta = worlds.meta(type="order.paid")
-    assert replies.taken(meta, takers).message == f"order.paid will be delivered to {named}"
+    assert replies.event_published(meta, takers).message == f"order.paid will be delivered to {named}"
     assert (
-        replies.public(replies.taken(meta, takers)).message
+        replies.redact(replies.event_published(meta, takers)).message
         == "order.paid will be delivered to its subscribers"
     )
     assert (
-        replies.taken(replace(meta, dry_run=True), takers).message
+        replies.event_published(replace(meta, dry_run=True), takers).message
         == f"order.paid would be delivered to {named}"
     )

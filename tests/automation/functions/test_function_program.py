@@ -4,7 +4,7 @@ import itertools
 from dataclasses import replace
 
 from automation.events.configuration import Configuration, Durable, SecretVariable
-from automation.functions.pods import refused, without_node
+from automation.functions.pods import rejection_message, unschedulable_reason
 from automation.functions.program import build_args, function_args
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
@@ -90,6 +90,12 @@ LATE = {"lastTimestamp": "2026-01-31T12:00:05Z", "message": FULL}
 
 
 def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason():
-    assert without_node(unscheduled("Unschedulable", "no cpu. preemption: no victims found.")) == "no cpu"
-    assert without_node(unscheduled("SchedulingGated", "waits for a gate")) == ""
-    assert refused([LATE, EARLY]) == "the cluster rejected the pod: exceeded quota: all, requested: pods=1"
+    assert (
+        unschedulable_reason(unscheduled("Unschedulable", "no cpu. preemption: no victims found."))
+        == "no cpu"
+    )
+    assert unschedulable_reason(unscheduled("SchedulingGated", "waits for a gate")) == ""
+    assert (
+        rejection_message([LATE, EARLY])
+        == "the cluster rejected the pod: exceeded quota: all, requested: pods=1"
+    )

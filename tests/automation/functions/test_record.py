@@ -9,7 +9,7 @@ from typing import get_args, get_origin, get_type_hints
 
 import pytest
 
-from automation.events.configuration import EVERYTHING, Configuration
+from automation.events.configuration import ALL_FIELDS, Configuration
 from automation.functions import record
 from automation.functions.state import FunctionState
 from tests.automation import worlds
@@ -106,4 +106,4 @@ def test_only_a_whole_specification_replaces_what_is_not_known_of_the_configurat
     other = Configuration(max_scale=4)
     changed = replace(state, configuration=state.configuration.changed(other, frozenset({"max_scale"})))
     assert written(changed)["configuration"] == {"max_scale": 4, "added": "x"}
-    assert state.configuration.changed(other, EVERYTHING) == other
+    assert state.configuration.changed(other, ALL_FIELDS) == other

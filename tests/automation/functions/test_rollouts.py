@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
-from automation.functions.drift import CHANGED, GONE, Drifted
-from automation.functions.rollouts import AGAIN
-from automation.functions.state import DriftHeal, DriftSeen, Phase, RolloutObserved
+from automation.functions.drift import CHANGED, GONE, DriftedResource
+from automation.functions.rollouts import RESTARTED_REASON
+from automation.functions.state import DriftHeal, DriftObserved, Phase, RolloutObserved
 from tests.automation import worlds
 from tests.automation.functions import stories
 from tests.automation.functions.rollouts import CANARY, sound
@@ -72,7 +72,7 @@ def calls(count, failures):
 )
 def test_a_revision_gets_its_share_of_the_traffic(before, steps, share):
     after = before.after(steps)
-    assert (after.share, after.state.given_up) == (share, None)
+    assert (after.share, after.state.aborted_deployment) == (share, None)
 
 
 @cases(
@@ -103,8 +103,11 @@ def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
     (PLAIN, crashing(40, since=10), "exit code 1"),
 )
 def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why):
-    after, stable = before.after(seen), before.state.numbered(3)
-    assert (after.state.given_up.number, after.state.given_up.failure) == (before.revision.number, why)
+    after, stable = before.after(seen), before.state.find_deployment(3)
+    assert (after.state.aborted_deployment.number, after.state.aborted_deployment.failure) == (
+        before.revision.number,
+        why,
+    )
     assert (after.revision.restored, after.revision.image) == (3, stable.image)
     assert after.state.configuration == after.revision.configuration == stable.configuration
     assert after.share == (0, THIRD), "the old one has the traffic until it runs again"
@@ -118,7 +121,7 @@ def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why)
 )
 def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(function, standing, number):
     state = function.state
-    assert (state.rollout.failure, state.standing) == ("exit code 1", standing)
+    assert (state.rollout.failure, state.visible_phase) == ("exit code 1", standing)
     assert state.deployment.number == number
     assert function.after(ready()).share is None
 
@@ -127,8 +130,8 @@ def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(fun
 
 
 def healed(kind="Service", change=GONE):
-    drifted = Drifted(kind=kind, name="ns/lambda-tp1-parser1", change=change)
-    return [DriftSeen(resources=(drifted,)), DriftHeal()]
+    drifted = DriftedResource(kind=kind, name="ns/lambda-tp1-parser1", change=change)
+    return [DriftObserved(resources=(drifted,)), DriftHeal()]
 
 
 def test_a_ready_revision_has_knatives_name_and_the_time_and_others_once_its_service_is_made_again():
@@ -146,12 +149,12 @@ HASTY = PAUSES.after(image(reason="faster"), ready(5))
 
 
 @cases(
-    a_canary_needs_the_other_one=(WAITS, 20, 3, AGAIN),
-    the_senders_reason_stays=(HASTY, 10, 3, f"faster; {AGAIN}"),
-    lost_twice=(HASTY.after(healed(), 7200), 10, 3, f"faster; {AGAIN}"),
-    a_canary_that_failed=(WAITS.after(healed(), crashing(60), 7200), 20, 3, AGAIN),
-    not_ready_and_without_steps=(PLAIN, 100, 4, AGAIN),
-    a_rollback_that_is_not_ready=(PLAIN.after(crashing(60)), 100, 5, AGAIN),
+    a_canary_needs_the_other_one=(WAITS, 20, 3, RESTARTED_REASON),
+    the_senders_reason_stays=(HASTY, 10, 3, f"faster; {RESTARTED_REASON}"),
+    lost_twice=(HASTY.after(healed(), 7200), 10, 3, f"faster; {RESTARTED_REASON}"),
+    a_canary_that_failed=(WAITS.after(healed(), crashing(60), 7200), 20, 3, RESTARTED_REASON),
+    not_ready_and_without_steps=(PLAIN, 100, 4, RESTARTED_REASON),
+    a_rollback_that_is_not_ready=(PLAIN.after(crashing(60)), 100, 5, RESTARTED_REASON),
     watched_with_all_of_the_traffic=(WATCHED, 100, 4, ""),
 )
 def test_a_rollout_begins_again_with_its_service(before, percent, applied, reason):
@@ -171,10 +174,10 @@ def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started()
     lost = HASTY.after(healed())
     assert lost.after(stories.starting(10)).state == lost.state
     broken = lost.after(crashing(60, since=10))
-    assert (broken.state.standing, broken.state.rollout.failure) == (Phase.FAILED, "exit code 1")
+    assert (broken.state.visible_phase, broken.state.rollout.failure) == (Phase.FAILED, "exit code 1")
     for before in (lost, broken):
         beside = before.after(ready(90, revision="fn-00001"))
-        assert (beside.state.applied.number, beside.state.numbered(3).revision) == (4, "fn-00001")
+        assert (beside.state.applied.number, beside.state.find_deployment(3).revision) == (4, "fn-00001")
         assert (beside.share, beside.state.rollout.is_starting) == ((10, "fn-00001"), True)
     state = beside.after(ready(95, revision="fn-00002")).state
     assert state.deployment.revision == "fn-00002"
@@ -184,7 +187,11 @@ def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started()
 
 def test_a_newest_revision_that_does_not_start_again_gives_way_to_the_one_before():
     after = PLAIN.after(healed(), crashing(60, since=10))
-    assert (after.revision.restored, after.share[0], after.state.given_up.failure) == (3, 100, "exit code 1")
+    assert (after.revision.restored, after.share[0], after.state.aborted_deployment.failure) == (
+        3,
+        100,
+        "exit code 1",
+    )
 
 
 # Observations in any order.
@@ -251,7 +258,7 @@ def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observa
         state = function.state
         assert not twice[1] or function.after(twice[1], policy=policy).state == state
         if state.rollout and state.rollout.percent < 100:
-            stable = state.numbered(state.rollout.stable)
+            stable = state.find_deployment(state.rollout.stable)
             assert (stable.revision or None, stable.failure) == (state.rollout.stable_revision, "")
             assert fate_of(stable)[0] != "breaks"
     state = function.after([lambda now: now.seconds + 40, look] * 20).state

@@ -2,12 +2,18 @@
 
 from dataclasses import replace
 
-from automation.events.configuration import settings_of
+from automation.events.configuration import describe_settings
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts
 from automation.functions.description import describe
-from automation.functions.failed_calls import grouped
-from automation.functions.status import Observed, Surroundings, conditions_of, outcome, status_of
+from automation.functions.failed_calls import group_failures
+from automation.functions.status import (
+    EnvironmentObservations,
+    Observed,
+    deployment_outcome,
+    environment_conditions,
+    status_of,
+)
 from tests.automation import worlds
 from tests.automation.functions import stories
 from tests.automation.functions.rollouts import CANARY, sound
@@ -173,7 +179,7 @@ def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
     (DELETED, 3, "", "Overtaken"),
 )
 def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, build, reason):
-    stands = outcome(found, revision, build)
+    stands = deployment_outcome(found, revision, build)
     assert (stands and stands.reason) == reason
 
 
@@ -196,14 +202,14 @@ def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, bui
     ({"poison": 2}, "2 events failed too many replays", "dlq ls --poison"),
 )
 def test_an_environment_tells_causes_before_what_follows_from_them(seen, line, command):
-    first = conditions_of(Surroundings(**seen))[0]
+    first = environment_conditions(EnvironmentObservations(**seen))[0]
     assert (first.line, first.remedies[0].command) == (line, command)
-    assert conditions_of(Surroundings()) == ()
+    assert environment_conditions(EnvironmentObservations()) == ()
 
 
 def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
     others = run(3, "ValueError: 7", attempts=3, more=2), run(4, place=("b.py", 1)), run(5, state="succeeded")
-    first, second, third = grouped([run(1, revision=4), run(2, "KeyError: 'country'"), *others])
+    first, second, third = group_failures([run(1, revision=4), run(2, "KeyError: 'country'"), *others])
     assert [one["id"] for one in first.runs] == ["run-1", "run-2"]
     assert (first.has("run-2"), first.has("run-3")) == (True, False)
     assert (first.message, first.place, first.began_with) == ("KeyError: 'vat'", "prices.py, line 14", 3)
@@ -221,23 +227,23 @@ ALL, IN_STEPS = "receives all traffic", {"steps": [5], "pause_seconds": 9}
     (after(rollback("1"), ready()), ALL, "was replaced", None),
 )
 def test_revisions_are_told_by_their_traffic_with_the_one_to_go_back_to(found, newest, before, earlier):
-    assert [texts.standing(found, one) for one in found["revisions"][:2]] == [newest, before]
-    assert (texts.earlier(found), texts.earlier(Function().described)) == (earlier, None)
+    assert [texts.describe_revision_traffic(found, one) for one in found["revisions"][:2]] == [newest, before]
+    assert (texts.rollback_revision(found), texts.rollback_revision(Function().described)) == (earlier, None)
 
 
 def test_a_revision_is_told_by_author_and_deed():
     revisions = after(image(reason="ticket 42"), worlds.name("parser.other"), rollback("1"))["revisions"]
-    assert [" ".join(texts.deed(revisions, at)).strip() for at in range(4)] == [
+    assert [" ".join(texts.describe_revision_change(revisions, at)).strip() for at in range(4)] == [
         "Rolled back to revision 1 as revision 6",
         "Settings changed in revision 5",
         "Revision 4 was deployed",
         "Revision 3 was deployed",
     ]
-    assert texts.deed([{**revisions[0], "by": "Ada"}], 0) == (
+    assert texts.describe_revision_change([{**revisions[0], "by": "Ada"}], 0) == (
         "Ada",
         "rolled back to revision 1 as revision 6",
     )
-    assert texts.change(revisions[2]) == "ticket 42"
+    assert texts.change_reason(revisions[2]) == "ticket 42"
 
 
 @cases(
@@ -252,31 +258,31 @@ def test_a_revision_is_told_by_author_and_deed():
     ({"rollout": IN_STEPS}, {"Rollout": "5%, 100% of traffic, advancing every 9 s"}),
 )
 def test_settings_are_told_in_words_and_defaults_are_left_out(configuration, said):
-    assert dict(settings_of(configuration)) == said
+    assert dict(describe_settings(configuration)) == said
 
 
 MINUTE, HOUR, DAY = 60, 3600, 86_400
 
 
 @cases(
-    (texts.when, -59, "just now"),
-    (texts.when, 5, "just now"),
-    (texts.when, -26 * MINUTE, "26 min ago"),
-    (texts.when, -61 * MINUTE, "1 hour ago"),
-    (texts.when, -11 * HOUR, "11 hours ago"),
-    (texts.when, -13 * HOUR, "yesterday, 23:00 UTC"),
-    (texts.when, -3 * DAY, "Wednesday, 12:00 UTC"),
-    (texts.when, -12 * DAY, "19 January"),
-    (texts.when, -60 * DAY, "2 December 2025"),
-    (texts.ahead, 90, "in 90 s"),
-    (texts.ahead, 26 * MINUTE, "in 26 min"),
-    (texts.ahead, 3 * HOUR, "in 3 hours"),
-    (texts.ahead, 4 * DAY, "on Wednesday, 12:00 UTC"),
-    (texts.ahead, 20 * DAY, "on 20 February"),
-    (texts.age, -119, "119s"),
-    (texts.age, -2 * MINUTE, "2m"),
-    (texts.age, -2 * HOUR, "2h"),
-    (texts.age, -3 * DAY, "3d"),
+    (texts.format_past_time, -59, "just now"),
+    (texts.format_past_time, 5, "just now"),
+    (texts.format_past_time, -26 * MINUTE, "26 min ago"),
+    (texts.format_past_time, -61 * MINUTE, "1 hour ago"),
+    (texts.format_past_time, -11 * HOUR, "11 hours ago"),
+    (texts.format_past_time, -13 * HOUR, "yesterday, 23:00 UTC"),
+    (texts.format_past_time, -3 * DAY, "Wednesday, 12:00 UTC"),
+    (texts.format_past_time, -12 * DAY, "19 January"),
+    (texts.format_past_time, -60 * DAY, "2 December 2025"),
+    (texts.format_future_time, 90, "in 90 s"),
+    (texts.format_future_time, 26 * MINUTE, "in 26 min"),
+    (texts.format_future_time, 3 * HOUR, "in 3 hours"),
+    (texts.format_future_time, 4 * DAY, "on Wednesday, 12:00 UTC"),
+    (texts.format_future_time, 20 * DAY, "on 20 February"),
+    (texts.format_age, -119, "119s"),
+    (texts.format_age, -2 * MINUTE, "2m"),
+    (texts.format_age, -2 * HOUR, "2h"),
+    (texts.format_age, -3 * DAY, "3d"),
 )
 def test_times_are_relative_to_now(say, seconds, text):
     assert say(at(seconds).isoformat(), NOW) == text
@@ -284,4 +290,4 @@ def test_times_are_relative_to_now(say, seconds, text):
 
 @cases((0, "0 ms"), (0.0004, "0.4 ms"), (0.0123, "12 ms"), (1, "1.0 s"), (59.96, "60.0 s"), (300, "300 s"))
 def test_durations_are_written_as_people_read_them(seconds, text):
-    assert texts.seconds(seconds) == text
+    assert texts.format_duration(seconds) == text

@@ -1,7 +1,7 @@
 """Texts of tenants in pod statuses and in records of earlier versions."""
 
 from automation.functions.plans import PendingApproval
-from automation.functions.pods import ends
+from automation.functions.pods import process_exits
 from components.manifests.function import CONTAINER
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW
@@ -11,7 +11,9 @@ from tests.automation.worlds import NOW
 def test_a_process_may_end_with_any_last_line(line, expected):
     ended = {"exitCode": 3, "finishedAt": NOW.isoformat(), "message": line}
     status = {"containerStatuses": [{"name": CONTAINER, "state": {"terminated": ended}}]}
-    assert [end.why for end in ends({"metadata": {}, "status": status})] == [f"exit code 3: {expected}"]
+    assert [end.why for end in process_exits({"metadata": {}, "status": status})] == [
+        f"exit code 3: {expected}"
+    ]
 
 
 def test_a_pending_plan_does_not_show_the_error_text_of_a_verdict():

@@ -15,7 +15,7 @@ from automation.events.model import FunctionId
 from automation.logs import queries, sources
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
-from automation.logs.sources import HOUR, MINUTE, SPAN, KeptLogs
+from automation.logs.sources import HOUR, MINUTE, SPAN, BucketLogStore
 from state_storage.system import REAL
 from tests.automation import worlds
 from tests.automation.fakes import BEGAN, KNATIVE, Pods, away
@@ -56,17 +56,17 @@ def everything(reading):
 def test_a_log_is_followed_while_pods_end_and_start_and_the_record_is_read_for_new_pods_only(pods):
     pods.write("a", 1, "one")
     following = FunctionLog(pods, worlds.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
-    first = following.read()
+    first = following.load()
     pods.written.clear()
-    gone, quiet = following.read(), following.read()
+    gone, quiet = following.load(), following.load()
     pods.write("b", 9, "two", revision=2)
-    back = following.read()
+    back = following.load()
     pods.write("b", 9.5, "three", revision=2)
     assert (texts(first), first.pods, gone.pods, quiet.pods) == (["one"], 1, 0, None)
-    assert (texts(back), back.pods, texts(following.read())) == (["two"], 1, ["three"])
+    assert (texts(back), back.pods, texts(following.load())) == (["two"], 1, ["three"])
     assert recorded.call_count == 2
     following.close()
-    assert following.read().ended
+    assert following.load().ended
 
 
 AT_1_5 = BEGAN * SECOND + 1_500_000_000
@@ -87,7 +87,7 @@ MANY, RESTART = [(1 + number / 100, f"line {number}") for number in range(60)], 
     no_pod=([], {}, []),
 )
 def test_a_pods_lines_are_read_whole_and_in_order(written, query, lines, pods, monkeypatch):
-    monkeypatch.setattr(sources, "PIECE_BYTES", 200)
+    monkeypatch.setattr(sources, "INITIAL_READ_BYTES", 200)
     for one in written:
         pods.write("a", *one) if one else pods.restart("a")
     parts = everything(log(pods, **query))
@@ -95,7 +95,7 @@ def test_a_pods_lines_are_read_whole_and_in_order(written, query, lines, pods, m
 
 
 def test_lines_of_all_pods_are_in_order_beyond_one_reading_with_pod_and_revision(pods, monkeypatch):
-    monkeypatch.setattr(sources, "PIECE_BYTES", 200)
+    monkeypatch.setattr(sources, "INITIAL_READ_BYTES", 200)
     for second, text in MANY:
         pods.write("old", second, text)
         pods.write("new", second + 0.001, text, revision=2)
@@ -133,7 +133,7 @@ def test_a_lost_node_leaves_out_the_lines_of_its_pods_only(pods, monkeypatch):
 
 def test_lines_come_without_their_revision_while_the_record_cannot_be_read(pods):
     pods.write("a", 2, "one")
-    (line,) = FunctionLog(pods, worlds.FUNCTION, away, Query()).read().lines
+    (line,) = FunctionLog(pods, worlds.FUNCTION, away, Query()).load().lines
     assert (line.text, line.revision) == ("one", None)
 
 
@@ -167,7 +167,7 @@ ORDERS, PRICES, OTHER = (FunctionId("shop", name) for name in ("orders", "prices
 
 @pytest.fixture
 def kept():
-    return KeptLogs(MemoryObjects())
+    return BucketLogStore(MemoryObjects())
 
 
 def test_kept_lines_of_several_pods_are_in_order_and_as_they_were_written(kept):
@@ -230,7 +230,7 @@ async def test_lines_are_read_once_from_storage_and_pods_and_in_their_period_onl
     kept.put(ORDERS, [line(3 * HOUR, "order-42 long ago"), came])
     assert (await find(), await find(2 * HOUR, HOUR)) == ((steps, True), ([], True))
     assert await find(4 * HOUR, HOUR) == ([("orders", "order-42 long ago")], True)
-    kept.holding = away
+    kept.search = away
     assert await find() == (steps, False)
     with pytest.raises(DependencyUnavailable):
         await find(4 * HOUR, HOUR)

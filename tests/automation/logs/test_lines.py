@@ -3,8 +3,8 @@
 import json
 import math
 
-from automation.logs.lines import SECOND, EventLines, PodLine, correlated, progress, read
-from automation.runs.list import FailedCalls, OpenEvents
+from automation.logs.lines import SECOND, EventLines, PodLine, correlated, parse_message, progress
+from automation.runs.list import FailedInvocationParser, OpenEvents
 from tests.automation.tables import cases
 from tests.automation.worlds import FUNCTION, NOW, at
 
@@ -30,12 +30,16 @@ FAILED = {**WELL, "level": "error", "message": "the event was not handled", "err
     ({**FAILED, "cloudevent": CALL, "http": REQUEST}, "GET /a failed after 3.0 ms: KeyError: 'vat'"),
 )
 def test_a_line_has_its_fields_and_a_call_is_one_line(told, shown):
-    assert read(json.dumps({"level": "info", **told})).text == shown
+    assert parse_message(json.dumps({"level": "info", **told})).text == shown
 
 
 @cases("order 17", '{"order": 17}', "{not json", "[1]", "7")
 def test_what_a_function_prints_stays_as_it_is(raw):
-    assert (read(raw).text, read(raw).is_error, read(raw).is_routine) == (raw, False, False)
+    assert (parse_message(raw).text, parse_message(raw).is_error, parse_message(raw).is_routine) == (
+        raw,
+        False,
+        False,
+    )
 
 
 @cases(
@@ -45,7 +49,7 @@ def test_what_a_function_prints_stays_as_it_is(raw):
     ({**IDS, "message": "greeting"}, False, False, None),
 )
 def test_only_the_end_of_a_failed_call_leads_to_its_run(told, is_error, is_routine, failed_event):
-    said = read(json.dumps({"level": "info", **told}))
+    said = parse_message(json.dumps({"level": "info", **told}))
     assert (said.is_error, said.is_routine, said.failed_event) == (is_error, is_routine, failed_event)
 
 
@@ -63,7 +67,7 @@ def logged(second, message, call, *, duration_ms=1000, **fields):
 
 
 def calls():
-    return FailedCalls(FUNCTION, OpenEvents())
+    return FailedInvocationParser(FUNCTION, OpenEvents())
 
 
 def failed(second, call="1", error="KeyError: 'vat'", **fields):

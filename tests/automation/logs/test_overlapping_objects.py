@@ -1,15 +1,15 @@
 """Two collectors may store the same lines. Readers get each line once."""
 
 from automation.logs.lines import PodLine
-from automation.logs.sources import KeptLogs
+from automation.logs.sources import BucketLogStore
 from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION
 
 
 def test_overlapping_lines_are_read_once_and_lines_that_were_printed_twice_stay():
-    logs = KeptLogs(MemoryObjects())
+    logs = BucketLogStore(MemoryObjects())
     lines = [PodLine(at, "pod", 1, text) for at, text in [(1, "a"), (1, "a"), (2, "b"), (3, "a")]]
     logs.put(FUNCTION, lines[:3])
     logs.put(FUNCTION, lines)
     assert list(logs.lines(FUNCTION, 0, 0)) == list(logs.lines(FUNCTION, 0, 10)) == lines
-    assert sorted(line for part in logs.holding(FUNCTION, "a", 0, 9) for line in part) == lines
+    assert sorted(line for part in logs.search(FUNCTION, "a", 0, 9) for line in part) == lines

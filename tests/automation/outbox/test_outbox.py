@@ -10,7 +10,7 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import Kind
 from automation.outbox import outbox
 from automation.outbox.cloudevents import source
-from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
+from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
 from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
@@ -40,7 +40,7 @@ def settle(world):
 @pytest.fixture
 def world(make_world, monkeypatch):
     monkeypatch.setattr(outbox, "FIRST_DELAY_SECONDS", 0.002)
-    monkeypatch.setattr(outbox, "PACE_SECONDS", 0.002)
+    monkeypatch.setattr(outbox, "CLEANUP_INTERVAL_SECONDS", 0.002)
     return make_world(TellingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
 
 
@@ -70,7 +70,7 @@ def test_events_that_were_sent_leave_the_record_with_the_next_update(world):
 
 
 def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(world, monkeypatch):
-    monkeypatch.setattr(outbox, "LONGEST", 4)
+    monkeypatch.setattr(outbox, "MAX_UNSENT", 4)
     world.broker.failing = 1.0
     assert world.roll_out().status == "service_created"
     with pytest.raises(DependencyUnavailable, match="are waiting to be sent to the Broker"):
@@ -129,14 +129,14 @@ def test_deliveries_are_scheduled_once_for_updates_in_a_row(is_taken, visits, mo
     monkeypatch.setattr(outbox.OutboxSender, "schedule", schedule := Mock(return_value=is_taken))
     box = outbox.Outbox(None, None)
     for _ in range(2):
-        box.recorded("stack", Mock(outbox=("event",)))
+        box.schedule_recorded("stack", Mock(outbox=("event",)))
     assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
 
 
 def test_records_are_cleared_of_sent_events_one_after_the_other_with_a_pause(monkeypatch):
     monkeypatch.setattr(outbox.REAL, "monotonic", lambda: 100)
     (box := outbox.Outbox(None, None)).start((settled := []).append)
-    assert [box._attend(stack) for stack in "abcb"] == [None, pytest.approx(0.2), pytest.approx(0.4), None]
+    assert [box._process(stack) for stack in "abcb"] == [None, pytest.approx(0.2), pytest.approx(0.4), None]
     assert settled == ["a", "b"]
 
 
@@ -145,15 +145,15 @@ def test_retries_begin_after_a_quarter_of_a_second_and_double_with_each_failure_
     sender = outbox.OutboxSender("outbox", Mock(side_effect=[down, down, None, down]))
     sender.schedule = Mock()
     for _ in range(4):
-        sender._attend_to("stack")
+        sender._process_stack("stack")
     assert [call.args[1] for call in sender.schedule.call_args_list] == [0.25, 0.5, 0.25]
     assert [retry_delay(failures) for failures in (3, 4, 8, 9, 10, 5000)] == [1, 2, 32, 60, 60, 60]
 
 
 def test_a_sink_that_fails_repeatedly_is_paused_and_then_tried_once_and_one_that_refuses_is_not():
     sink, clock, away = Mock(), Mock(), DependencyUnavailable("away")
-    guarded = GuardedSink(sink, Breaker(BreakerPolicy(failures=5, open_seconds=60), clock))
-    periods = [(0, EventRefused("400"), 8), (0, away, 5), (60, away, 1), (121, None, 8)]
+    guarded = GuardedSink(sink, CircuitBreaker(BreakerPolicy(failures=5, open_seconds=60), clock))
+    periods = [(0, EventRejected("400"), 8), (0, away, 5), (60, away, 1), (121, None, 8)]
     for seconds, error, tries in periods:
         clock.return_value = seconds
         sink.send = Mock(side_effect=error)

@@ -15,7 +15,7 @@ from automation.events.types import TYPES
 from automation.functions.state import (
     BuildAdmitted,
     BuildStatus,
-    Requested,
+    EventInput,
     Rollout,
     RolloutObserved,
 )
@@ -39,7 +39,7 @@ class Told:
     def __init__(self, state, cause, content="v1", kinds=tuple(Kind), checked=True):
         event = cause if hasattr(cause, "meta") else None
         if event:
-            cause = Requested(event=event)
+            cause = EventInput(event=event)
             cause = worlds.ready(event, content) if code_request(state, cause, NOW) else cause
         self.after = decide(state, cause, NOW)[0]
         config = OutboxConfig(kinds=frozenset(kinds), environment="dev", url_of="http://{}.test".format)

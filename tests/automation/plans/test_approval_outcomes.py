@@ -12,7 +12,7 @@ from automation.durable.journal import OpenRun
 from automation.errors import ApprovalDenied, InvalidEvent, PlanOutdated
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import Kind, Sender
-from automation.functions.approvals import Ending
+from automation.functions.approvals import ApprovalOutcome
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
 from automation.pending_plans import Query
 from automation.planning import reject
@@ -37,7 +37,7 @@ def gated(make_world):
     world.clock.forward(minutes=5)
     world.before, world.deletion = dict(world.cluster.objects), world.delete("d1", world.clock.now)
     world.parked = world.do(by("ann", world.deletion))
-    world.approval = approving(world.deletion, world.parked)
+    world.approval_instructions = approving(world.deletion, world.parked)
     return world
 
 
@@ -79,7 +79,7 @@ def test_an_event_that_trips_a_gate_is_parked_once_and_is_rejected_with_no_objec
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
     assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in parked.message
     assert gated.parts.gates.counts() == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
-    assert reject(gated.function, shown["plan_id"], Ending(), gated.parts)
+    assert reject(gated.function, shown["plan_id"], ApprovalOutcome(), gated.parts)
     assert (ends(gated)[0][0], gated.cluster.objects) == ("rejected", gated.before)
 
 
@@ -142,7 +142,7 @@ def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
     ((status, reason),) = ends(gated)
     assert (status, gated.describe()["parked"]) == ("superseded", None)
     assert (reason.startswith("superseded by "), reason.endswith(" e7")) == (True, True)
-    assert gated.parts.plans.event_of(plan) is None, "its event is kept no longer"
+    assert gated.parts.plans.read_event(plan) is None, "its event is kept no longer"
 
 
 @cases("a result", "a request")
@@ -203,10 +203,10 @@ def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finder, gat
     assert gated.cluster.objects == gated.before
     if finder == "next event":
         gated.start()
-    late = gated.do(gated.approval)
+    late = gated.do(gated.approval_instructions)
     assert (late.status, "expired" in late.message) == ("skipped", True)
     with pytest.raises(PlanOutdated):
-        gated.do(with_meta(gated.approval, id="d2"))
+        gated.do(with_meta(gated.approval_instructions, id="d2"))
     assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
     assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
 
@@ -230,8 +230,8 @@ def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, ste
         if what == "restart":
             world.restart()
         if what == "rounds":
-            world.cleanup.expire()
-            world.cleanup.round()
+            world.cleanup.expire_approvals()
+            world.cleanup.run_once()
         events = {"approve": approvals, "again": sent, "build": [world.build_start(time=world.clock.now)]}
         events["delete"] = [world.delete(time=world.clock.now)]
         if what == "complete":

@@ -7,7 +7,7 @@ import pytest
 from automation.errors import PlanOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Schedule
 from automation.events.model import Notice
-from automation.planning import contents, differences
+from automation.planning import diff_files, read_files
 from automation.source.build_context import pack
 from tests.automation.conftest import CODE, OTHER_DIGEST
 from tests.automation.tables import cases, refused
@@ -123,9 +123,9 @@ def compared(before, after):
     def context(data, dockerfile):
         files = {"Dockerfile": dockerfile, **({} if data is None else {"code/a": data})}
         with pack((path, len(data), [data]) for path, data in files.items())[1] as made:
-            return contents(made, "parser.handler")
+            return read_files(made, "parser.handler")
 
-    return differences(context(before, b"FROM x"), context(after, b"FROM y"))
+    return diff_files(context(before, b"FROM x"), context(after, b"FROM y"))
 
 
 @cases(

@@ -8,7 +8,7 @@ import pytest
 from automation.events.configuration import Configuration, Durable
 from automation.events.parser import parse
 from automation.functions.state import TrialEnded
-from automation.functions.verdicts import Verdict, grouped
+from automation.functions.verdicts import Verdict, group_findings
 from components.manifests.kept_calls import Keeping
 from components.settings.approval_rules import GateSettings
 from tests.automation.tables import cases
@@ -16,7 +16,7 @@ from tests.automation.tables import cases
 IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
 SOURCE = "global/parser/p1/"
 GATE = GateSettings(rules=json.dumps([{"name": "answers", "when": {"calls_differ_above": 0}}]))
-FAILS, PASSES = (Verdict(groups=grouped([(kind, "")])) for kind in ("fails", "same"))
+FAILS, PASSES = (Verdict(groups=group_findings([(kind, "")])) for kind in ("fails", "same"))
 GOOD, BAD = (Configuration(env=(("RATE", rate),)) for rate in ("19", "0"))
 ENV = {"said": frozenset({"env", "secrets"})}
 SCALING = {"has_source": False, "configuration": Configuration(max_scale=5), "said": frozenset({"max_scale"})}

@@ -11,7 +11,7 @@ from automation import provenance
 from automation.errors import DependencyUnavailable
 from automation.events.scan_policy import Finding, Scan
 from automation.functions import record
-from automation.functions.state import Reuse
+from automation.functions.state import ImageReuse
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
@@ -71,12 +71,14 @@ async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_thei
 async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limited_number(world):
     state = record.loads(record.dumps(worlds.grown()))
     store = provenance.ProvenanceRecorder(world.archive, world.logs, world.settings)
-    found = provenance.of_revision(state, 3)
+    found = provenance.revision_chain(state, 3)
     assert (found["event"], found["source"]["location"]) == (None, None)
     assert found["image"]["uri"] == state.deployment.image
-    for one in (replace(state.deployment, number=number) for number in range(provenance.MAX_FOUND + 1)):
+    for one in (
+        replace(state.deployment, number=number) for number in range(provenance.MAX_SEARCH_RESULTS + 1)
+    ):
         store.after(worlds.building(), replace(state, deployment=one), None)
-    assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_FOUND
+    assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_SEARCH_RESULTS
 
 
 async def test_a_statement_has_event_code_and_job_of_the_image(world):
@@ -97,8 +99,10 @@ async def test_a_statement_has_event_code_and_job_of_the_image(world):
 
 def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
     build = replace(worlds.build(), digest=DIGEST)
-    reuse = Reuse(image=f"r.test/f@{OTHER_DIGEST}", by_service=True)
-    told = provenance.statement_of(worlds.FUNCTION, build, settings(), reuse)["predicate"]["buildDefinition"]
+    reuse = ImageReuse(image=f"r.test/f@{OTHER_DIGEST}", by_service=True)
+    told = provenance.build_statement(worlds.FUNCTION, build, settings(), reuse)["predicate"][
+        "buildDefinition"
+    ]
     assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
     assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
     base = {"name": "image", "uri": f"oci://{reuse.image}", "digest": {"sha256": "e" * 64}}
@@ -115,7 +119,7 @@ def pem(key):
 
 async def test_a_statement_is_signed_as_dsse_says(make_world, tmp_path):
     """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
-    covered = provenance.pre_authentication
+    covered = provenance.pre_authentication_encoding
     example = b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
     assert covered("http://example.com/HelloWorld", b"hello world") == example
     (tmp_path / "key.pem").write_bytes(pem(key := ed25519.Ed25519PrivateKey.generate()))
@@ -136,7 +140,7 @@ async def test_a_bad_key_stops_no_rollout_and_is_told_with_the_remedy(text, make
     assert NOT_KEPT in caplog.text
     remedy = "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…"
     with refused(remedy, DependencyUnavailable):
-        provenance.sealed(b"", tmp_path / "key.pem")
+        provenance.sign_statement(b"", tmp_path / "key.pem")
 
 
 SBOM = json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []}, indent=2).encode()
@@ -162,5 +166,5 @@ async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_succeeds(scan
 
 def test_an_sbom_is_limited_in_size():
     with refused("exceeds 9437184 bytes", ValueError):
-        provenance.whole(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
+        provenance.read_scanner_log(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
     assert endless.closed

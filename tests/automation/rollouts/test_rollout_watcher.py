@@ -11,9 +11,15 @@ from automation import rollout_watcher
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
-from automation.functions.drift import drifted
+from automation.functions.drift import drifted_resources
 from automation.functions.state import DriftHeal
-from automation.rollout_watcher import Calls, FunctionTriggers, RolloutObserver, RolloutWatcher, observed
+from automation.rollout_watcher import (
+    FunctionTriggers,
+    InvocationCounts,
+    RolloutObserver,
+    RolloutWatcher,
+    service_observation,
+)
 from state_storage.stack_files import Storage
 from tests.automation.fakes import Services, away
 from tests.automation.tables import cases
@@ -45,7 +51,7 @@ class Knative(Services):
 
     def round(self, after=0):
         self.world.clock.forward(seconds=after)
-        return self.watch.round()
+        return self.watch.run_once()
 
     def run(self, *tags, **configuration):
         """Deploy these images, with a round after each but the last."""
@@ -72,18 +78,18 @@ class Knative(Services):
     def service(self, function):
         return next((one for one in self.services() if one["metadata"]["name"] == function.name), None)
 
-    def pending(self):
+    def list_pending_rollouts(self):
         return [one for one in self.services() if one["metadata"]["labels"].get(PENDING) == "pending"]
 
     def pods(self, revision):
         assert revision in [one["status"]["latestCreatedRevisionName"] for one in self.services()]
         return self.revision_pods
 
-    def rest(self, function, revisions):
+    def allow_scale_to_zero(self, function, revisions):
         self.rested.append(set(revisions))
 
     def calls(self, revision):
-        return Calls(total=0, failed=0)
+        return InvocationCounts(total=0, failed=0)
 
     def trigger(self, name):
         condition, now = self.unready.get(name, {"status": "True"}), datetime.datetime.now(datetime.UTC)
@@ -191,7 +197,7 @@ def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(m
     knative.run("a", "b")
     knative.calls = away
     assert knative.round() == 1
-    knative.calls = {"fn-2": Calls(total=30, failed=3)}.get
+    knative.calls = {"fn-2": InvocationCounts(total=30, failed=3)}.get
     assert knative.round() == 1
     assert (knative.tag, knative.failures) == ("a", [None, "3 of 30 calls failed, more than 5 %", None])
 
@@ -199,7 +205,7 @@ def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(m
 @cases({}, {"observedGeneration": 1})
 def test_a_service_that_knative_has_not_reconciled_is_not_observed(status):
     metadata = {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}
-    assert observed({"metadata": metadata, "status": status}) is None
+    assert service_observation({"metadata": metadata, "status": status}) is None
 
 
 def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
@@ -210,14 +216,14 @@ def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round
     met = threading.Barrier(3)
     for parser in ("a", "a-defect", "b"):
         knative.deploy("a", function=FunctionId("tp1", parser))
-    assert RolloutWatcher(world.parts.rollouts, observe, world.clock).round() == 2
+    assert RolloutWatcher(world.parts.rollouts, observe, world.clock).run_once() == 2
 
 
 def test_a_new_rollout_is_observed_more_often_and_one_that_hangs_is_not(knative, monkeypatch):
     assert knative.watch.pace() is None
     knative.deploy("late")
     assert (knative.round(), knative.watch.pace() < 1) == (0, True)
-    monkeypatch.setattr(rollout_watcher, "_EARLY_SECONDS", 0)
+    monkeypatch.setattr(rollout_watcher, "_FAST_POLL_WINDOW_SECONDS", 0)
     assert (knative.round(), knative.watch.pace()) == (0, None)
     knative.is_mended = True
     assert (knative.round(), knative.round(), knative.watch.pace()) == (1, 0, None)
@@ -364,7 +370,7 @@ def test_a_healing_ends_although_its_record_is_lost(knative, world):
     knative.deploy("a", "parser.handler")
     knative.round()
     lose_service(world)
-    heal = DriftHeal(resources=drifted(world.engine.drift(world.function.stack)))
+    heal = DriftHeal(resources=drifted_resources(world.engine.drift(world.function.stack)))
     with losing_records(), pytest.raises(DependencyUnavailable):
         world.automation.apply(world.function, heal)
     knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a look takes time

@@ -2,8 +2,8 @@
 
 import pytest
 
-from automation.runs.list import RunStore, fewer
-from automation.runs.record import FAILED, Cause, Entry
+from automation.runs.list import RunStore, sample_failures
+from automation.runs.record import FAILED, Entry, TriggeringEvent
 from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION, at
 
@@ -16,12 +16,12 @@ def test_retries_in_any_order_do_not_add_to_the_count(events, tries, count):
             Entry(
                 kind=FAILED,
                 function=FUNCTION,
-                event=Cause(id=f"e{(place + 3 * attempt) % events}", source="shop", type="t"),
+                event=TriggeringEvent(id=f"e{(place + 3 * attempt) % events}", source="shop", type="t"),
                 at=at(10 * attempt + place / 10),
                 is_repetition=attempt > 0,
             )
             for place in range(events)
         )
-        store.add(fewer(entries))
+        store.add(sample_failures(entries))
     assert store.failures()[FUNCTION].count == store.failures(FUNCTION)[FUNCTION].count == count
     store.close()

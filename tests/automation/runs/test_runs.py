@@ -3,18 +3,27 @@
 import pytest
 
 from automation.events.model import FunctionId
-from automation.logs.lines import MAX_LINES, read
+from automation.logs.lines import MAX_LINES, parse_message
 from automation.runs.list import (
-    MAX_ALIKE,
     MAX_EVENT_BYTES,
-    MAX_RECORDED,
-    FailedCalls,
+    MAX_RECORDED_FAILURES,
+    MAX_SIMILAR_FAILURES,
+    FailedInvocationParser,
     OpenEvents,
     Query,
     RunStore,
-    fewer,
+    sample_failures,
 )
-from automation.runs.record import ANSWERED, FAILED, SENT_AGAIN, SUCCEEDED, Cause, Entry, fold, own_frames
+from automation.runs.record import (
+    FAILED,
+    FAILURE_RESPONSE,
+    RESENT,
+    SUCCEEDED,
+    Entry,
+    TriggeringEvent,
+    fold,
+    user_frames,
+)
 from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged
 from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases
@@ -24,7 +33,7 @@ OTHER = FunctionId("tp2", "parser1")
 
 
 def entry(second, event="e1", kind=FAILED, function=FUNCTION, **fields):
-    cause = Cause(id=event, source="shop", type="order.created", subject=f"order {event}")
+    cause = TriggeringEvent(id=event, source="shop", type="order.created", subject=f"order {event}")
     return Entry(kind=kind, function=function, event=cause, at=at(second), pod="pod-a", **fields)
 
 
@@ -45,7 +54,9 @@ def test_a_run_is_read_as_it_was_written_also_by_a_later_version_and_without_a_l
 
 
 def test_failures_count_the_calls_of_the_last_day(store):
-    store.add([entry(-23 * 3600 - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3", kind=ANSWERED)])
+    store.add(
+        [entry(-23 * 3600 - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3", kind=FAILURE_RESPONSE)]
+    )
     failures = store.failures()[FUNCTION]
     assert (failures.count, failures.last_at) == (10 + 1, at(3))
 
@@ -80,12 +91,12 @@ LAST, SIX = entry(9, revision=3, stack="the stack"), tries(0, 1, 3, 7, 15, 31)
 
 @cases(
     ([LAST, entry(1)], {"attempts": 2, "entry": LAST, "began_at": at(1), "ended_at": at(9)}),
-    ([LAST, entry(10, kind=ANSWERED)], {"attempts": 1, "entry": LAST}),
-    ([entry(1, revision=2), entry(2, kind=SENT_AGAIN, revision=1), LAST], {"first_revision": 2}),
-    (of_kinds(ANSWERED), {"state": "failed"}),
-    (of_kinds(FAILED, SENT_AGAIN), {"state": "sent-again"}),
-    (of_kinds(FAILED, SENT_AGAIN, SUCCEEDED), {"state": "succeeded"}),
-    (of_kinds(FAILED, SENT_AGAIN, SUCCEEDED, FAILED), {"state": "failed"}),
+    ([LAST, entry(10, kind=FAILURE_RESPONSE)], {"attempts": 1, "entry": LAST}),
+    ([entry(1, revision=2), entry(2, kind=RESENT, revision=1), LAST], {"first_revision": 2}),
+    (of_kinds(FAILURE_RESPONSE), {"state": "failed"}),
+    (of_kinds(FAILED, RESENT), {"state": "sent-again"}),
+    (of_kinds(FAILED, RESENT, SUCCEEDED), {"state": "succeeded"}),
+    (of_kinds(FAILED, RESENT, SUCCEEDED, FAILED), {"state": "failed"}),
 )
 def test_a_run_is_the_sum_of_its_entries(entries, fields):
     assert {name: getattr(fold(entries), name) for name in fields} == fields
@@ -96,7 +107,7 @@ def test_a_run_is_the_sum_of_its_entries(entries, fields):
     (tries(0), 0, at(1)),
     (tries(0, 1, 3, 7), 8, at(15)),
     (SIX, 32, None),
-    ([*SIX, entry(99, kind=SENT_AGAIN), *tries(100)], 100, at(101)),
+    ([*SIX, entry(99, kind=RESENT), *tries(100)], 100, at(101)),
     (tries(0), 60, None),
     *((tries(0, code=code), 0, None) for code in ("RUNTIME_ERROR", "")),
 )
@@ -124,13 +135,13 @@ def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_writ
 
 
 @cases(
-    alike=([failed(n, str(n), f"KeyError: '{n}'") for n in range(10)], [0, 0, 10 - MAX_ALIKE]),
+    alike=([failed(n, str(n), f"KeyError: '{n}'") for n in range(10)], [0, 0, 10 - MAX_SIMILAR_FAILURES]),
     of_two_kinds=([failed(n, str(n), f"Error{n // 4}: no") for n in range(5)], [0, 0, 1, 0]),
-    too_many=([failed(n, str(n), f"Error{n}: no") for n in range(MAX_RECORDED + 5)], [*[0] * 19, 5]),
+    too_many=([failed(n, str(n), f"Error{n}: no") for n in range(MAX_RECORDED_FAILURES + 5)], [*[0] * 19, 5]),
     tried_again_and_again=([failed(n, str(n % 12)) for n in range(48)], [0, 0, 12]),
 )
 def test_the_last_failed_calls_of_a_kind_are_recorded_and_the_events_of_others_counted(lines, counted):
-    recorded = fewer(calls().feed(lines))
+    recorded = sample_failures(calls().feed(lines))
     assert [one.more for one in recorded] == counted
     assert recorded[-1].at == at(len(lines) - 1)
 
@@ -138,9 +149,9 @@ def test_the_last_failed_calls_of_a_kind_are_recorded_and_the_events_of_others_c
 def test_an_event_that_is_handled_at_last_has_succeeded_in_any_pod():
     events = OpenEvents()
     lines = [failed(1, "1"), logged(2, HANDLED, "2")]
-    assert [one.kind for one in FailedCalls(FUNCTION, events).feed(lines)] == ["failed"]
+    assert [one.kind for one in FailedInvocationParser(FUNCTION, events).feed(lines)] == ["failed"]
     again = [logged(3, HANDLED, "1"), logged(4, HANDLED, "1")]
-    (found,) = FailedCalls(FUNCTION, events).feed(again)
+    (found,) = FailedInvocationParser(FUNCTION, events).feed(again)
     assert (found.kind, found.event.id, found.at) == ("succeeded", "e-1", at(3))
 
 
@@ -148,7 +159,10 @@ def test_a_call_is_found_whose_code_has_printed_without_a_line_end():
     last = failed(1)
     (found,) = calls().feed([last._replace(text=f"{{ 30 %...{last.text}")])
     assert found.message == "KeyError: 'vat'"
-    assert read(f"30 %...{last.text}").text == "30 %... order.created e-1 failed after 1.0 s: KeyError: 'vat'"
+    assert (
+        parse_message(f"30 %...{last.text}").text
+        == "30 %... order.created e-1 failed after 1.0 s: KeyError: 'vat'"
+    )
 
 
 PYTHON = """Traceback (most recent call last):
@@ -195,4 +209,4 @@ example.com/f/knative_lambda.settle(0x812470?)
 )
 def test_own_frames_are_those_in_the_functions_files_the_innermost_last(stack, places):
     unpacked = stack.replace("/app/", "/home/ada/my project/.local/images/abc/rootfs/app/")
-    assert [*own_frames(stack)] == [*own_frames(unpacked)] == places
+    assert [*user_frames(stack)] == [*user_frames(unpacked)] == places

@@ -12,16 +12,18 @@ from hypothesis import strategies as st
 from automation import schemas
 from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
-from automation.events.parser import RULES as CALLS
-from automation.events.parser import SERVED, parse
+from automation.events.parser import ACCEPTED_TYPES, parse
+from automation.events.parser import INVOCATION_RULES as CALLS
 from automation.events.types import LEGACY, NEWER, TYPES
 from tests.automation.tables import cases
 
-NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name} | set(CALLS)
+NOTICES = {name for name in ACCEPTED_TYPES if ".response." in name or ".parser." in name} | set(CALLS)
 """Types whose data is not checked: that of a call may be the payload itself."""
 CREATE, DEPLOY = NEWER + "command.service.create", NEWER + "command.function.deploy"
 JOB = LEGACY + "job.start"
-READ = [(name, one) for name in SERVED if name not in {*NOTICES, CREATE} for one in TYPES[name].versions]
+READ = [
+    (name, one) for name in ACCEPTED_TYPES if name not in {*NOTICES, CREATE} for one in TYPES[name].versions
+]
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
 NOT_READ |= {"correlationId", "correlation_id", "retryable", "labels", "annotations", "region"}

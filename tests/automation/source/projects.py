@@ -4,7 +4,7 @@ import tarfile
 from typing import NamedTuple
 
 from automation.source import build_context, monorepos
-from automation.source.code import held
+from automation.source.code import in_memory
 from automation.source.language_versions import Toolchain
 
 TOOLS = Toolchain(base_image="base:1", run_image="run:1")
@@ -15,7 +15,7 @@ def code(files):
     """Return the code of texts or bytes by path, where None is no file; or of paths, as empty files."""
     files = dict.fromkeys(files.split(), "") if isinstance(files, str) else files
     there = {path: text for path, text in files.items() if text is not None}
-    return held({path: text.encode() if isinstance(text, str) else text for path, text in there.items()})
+    return in_memory({path: text.encode() if isinstance(text, str) else text for path, text in there.items()})
 
 
 class Context(NamedTuple):
@@ -32,8 +32,11 @@ class Context(NamedTuple):
 def context(files, tools=TOOLS, named="", wrapper=None):
     """Return the build context of a project, or of its code."""
     whole = code(files) if isinstance(files, dict | str) else files
-    folder, runtime = monorepos.folder_of(whole), build_context.Runtime(wrapper=wrapper or {}, tools=tools)
-    found = build_context.detect(monorepos.inside(whole, folder), named=named)
+    folder, runtime = (
+        monorepos.function_folder(whole),
+        build_context.Runtime(wrapper=wrapper or {}, tools=tools),
+    )
+    found = build_context.detect(monorepos.files_under(whole, folder), named=named)
     made = build_context.assemble(whole, runtime, found, folder=folder)
     with made.archive, tarfile.open(fileobj=made.archive) as tar:
         packed = {member.name: tar.extractfile(member).read() for member in tar}

@@ -15,15 +15,15 @@ from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
 from automation.source import archives
-from automation.source.code import held
-from automation.source.limits import Limits
+from automation.source.code import in_memory
+from automation.source.limits import SourceLimits
 from tests.automation.conftest import CODE
 from tests.automation.source.projects import PY, code, context
 from tests.automation.tables import cases, refused
 
 SCRIPT, PLAIN_SCRIPT = PROGRAMS = b"#!/bin/sh\necho hello\n", b"echo its first line does not say by what\n"
 """What can be executed on the disk that it comes from."""
-USUAL, SMALL = Limits(), Limits(files=3, file_bytes=100, total_bytes=150)
+USUAL, SMALL = SourceLimits(), SourceLimits(files=3, file_bytes=100, total_bytes=150)
 
 
 def tar(files, mode=0o644, kind="w:gz"):
@@ -63,7 +63,7 @@ def decomposed(files):
 
 
 def opened(data, limits=USUAL, handler=""):
-    return archives.opened(held({"parser": data}), limits, handler)
+    return archives.open_source(in_memory({"parser": data}), limits, handler)
 
 
 def unpacked(*archive):
@@ -95,7 +95,7 @@ SHOP, MAC = below("shop", WHOLE), {"__MACOSX/shop/._parser.py": b"1", "__MACOSX/
     a_link_among_leftovers=lambda: tar(SHOP | {"shop/.venv/bin/python": (SYMTYPE, "/usr/bin/python3")}),
 )
 def test_an_archive_is_the_same_function_as_the_folder_in_a_bucket(pack):
-    folder = archives.parser_of(held(WHOLE))
+    folder = archives.select_source_files(in_memory(WHOLE))
     with opened(pack()) as found:
         assert dict(found) == folder == PARSER
         assert context(found).content_hash == context(folder).content_hash
@@ -120,7 +120,7 @@ LINKS = {"a/s": (SYMTYPE, "../parser.py"), "hard": (LNKTYPE, "parser.py"), "twic
     links=({"parser": tar(ONE | LINKS)}, ONE | dict.fromkeys(LINKS, b"x")),
 )
 def test_the_only_file_is_unpacked_if_it_is_an_archive(files, expected):
-    with archives.opened(archives.parser_of(held(files)), USUAL) as found:
+    with archives.open_source(archives.select_source_files(in_memory(files)), USUAL) as found:
         assert dict(found) == expected
 
 
@@ -153,7 +153,7 @@ def test_the_only_folder_of_an_archive_is_kept_where_the_code_needs_it(file, tex
 def test_packages_are_kept_if_no_build_installs_them(package, folder, stay):
     module = f"{folder}node_modules/ms/index.js"
     files = {"parser.js": "1", "package.json": package, "lib/package.json": "{}", module: "1"}
-    assert (module in archives.parser_of(code(files))) is stay
+    assert (module in archives.select_source_files(code(files))) is stay
 
 
 def many(count, content=b""):

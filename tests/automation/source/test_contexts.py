@@ -17,10 +17,10 @@ from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
 from automation.source import build_context, go, nodejs, python
 from automation.source.code import Code, Member
-from automation.source.image_layers import CodePlace, NotReplaceable, place_of_code
+from automation.source.image_layers import CodeLocation, NotReplaceable, find_code_layer
 from automation.source.language_versions import Toolchain
-from automation.source.languages import PYTHON, Detected
-from automation.source.limits import MAX_TEXT_BYTES, Limits, problems
+from automation.source.languages import PYTHON, DetectedHandler
+from automation.source.limits import MAX_TEXT_BYTES, SourceLimits, problems
 from automation.source.nodejs_project import Packages
 from components.manifests.kaniko import job
 from emulator.builder import arguments, dockerfile
@@ -126,14 +126,14 @@ def test_files_that_cannot_be_packed_are_refused(files, problem):
 
 
 def test_the_usual_limits_allow_200_megabytes_in_5000_files():
-    assert problems({f"f{number}": 40_000 for number in range(5000)}, Limits()) == []
+    assert problems({f"f{number}": 40_000 for number in range(5000)}, SourceLimits()) == []
 
 
 def assemble(sizes, read, *limits):
     """Pack files that a store lists with these sizes, and gives by `read`."""
     listed = Code({path: Member(size=size, place=path) for path, size in sizes.items()}, read)
     runtime = build_context.Runtime(wrapper={}, tools=TOOLS)
-    build_context.assemble(listed, runtime, Detected(language=PYTHON, entry="parser.py"), *limits)
+    build_context.assemble(listed, runtime, DetectedHandler(language=PYTHON, entry="parser.py"), *limits)
 
 
 @cases(9, 11)
@@ -143,10 +143,10 @@ def test_a_file_that_changes_its_size_while_it_is_read_is_a_retryable_error(size
 
 
 @cases(
-    ({"a": 101}, Limits(file_bytes=100), "a has 101 bytes; the limit is 100"),
-    ({"a": 99, "b": 99}, Limits(total_bytes=150), "198 bytes in total; the limit is 150"),
-    (dict.fromkeys("abcdef", 1), Limits(files=5), "7 files; the limit is 5"),
-    ({"requirements.txt": MAX_TEXT_BYTES + 1}, Limits(), "requirements.txt … reduce their size"),
+    ({"a": 101}, SourceLimits(file_bytes=100), "a has 101 bytes; the limit is 100"),
+    ({"a": 99, "b": 99}, SourceLimits(total_bytes=150), "198 bytes in total; the limit is 150"),
+    (dict.fromkeys("abcdef", 1), SourceLimits(files=5), "7 files; the limit is 5"),
+    ({"requirements.txt": MAX_TEXT_BYTES + 1}, SourceLimits(), "requirements.txt … reduce their size"),
 )
 def test_what_is_too_big_is_refused_before_a_file_is_read(sizes, limits, problem):
     with refused(problem):
@@ -170,7 +170,7 @@ def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
 
 
 def of_python(tools, handler):
-    return python.dockerfile(tools, handler, python.Needs(("m",), alone=True))
+    return python.dockerfile(tools, handler, python.PythonDependencies(("m",), alone=True))
 
 
 def of_nodejs(tools, handler):
@@ -271,4 +271,4 @@ def test_the_last_files_of_an_image_have_to_be_its_code(steps, problem):
     layers = [{"mediaType": "application/vnd.oci.image.layer.v1.tar+gzip"} for _ in steps]
     config = {"history": [{"created_by": step} for step in steps], "rootfs": {"diff_ids": ids}}
     with refused(problem, NotReplaceable):
-        assert place_of_code({"layers": layers}, config) == CodePlace(1, "app/code")
+        assert find_code_layer({"layers": layers}, config) == CodeLocation(1, "app/code")

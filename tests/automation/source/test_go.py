@@ -90,7 +90,7 @@ COMMENTED = "/*\npackage x\n*/\npackage main // y\n"
 )
 def test_the_program_imports_and_calls_the_handler(files, named, parts):
     entry = next(iter(files)) if named else "parser.go"
-    handler, own = go.files(code({"parser.go": PARSER, "go.mod": MOD, **files}), TOOLS, entry, named)
+    handler, own = go.generate_files(code({"parser.go": PARSER, "go.mod": MOD, **files}), TOOLS, entry, named)
     assert in_order(own["generated/knative_lambda_main.go"].decode(), *parts)
     assert handler == named or not named
 

@@ -58,7 +58,7 @@ def test_a_folder_without_a_clear_language_is_refused_with_the_remedy(paths, lan
 
 @cases(("parser/p1", "nodejs", "parser.js"), ("p1/", "go", "parser.go"), ("any/job.mjs", "python", "job.mjs"))
 def test_a_single_object_is_a_file_of_its_language(key, language, path):
-    assert preparation.with_names(code({languages.object_name(key): "1"}), language) == {path: b"1"}
+    assert preparation.name_entry_file(code({languages.object_name(key): "1"}), language) == {path: b"1"}
 
 
 @cases(
@@ -163,7 +163,10 @@ def test_a_named_handler_is_refused_if_it_cannot_be_there(files, named, problem)
     ("", "parser.py", ""),
 )
 def test_a_running_handler_without_a_record_counts_as_named_unless_it_is_found(running, files, named):
-    assert languages.named_before(code(dict.fromkeys(files.split(), "orders")), None, running) == named
+    assert (
+        languages.infer_configured_handler(code(dict.fromkeys(files.split(), "orders")), None, running)
+        == named
+    )
 
 
 LISTENS = "from http.server import HTTPServer\nHTTPServer(('', 8080), None).serve_forever()\n"
@@ -267,14 +270,14 @@ def test_the_first_of_these_files_has_a_web_application_where_no_handler_may_be(
 )
 def test_a_handler_is_refused_where_there_is_no_doubt_that_it_cannot_be_called(entry, text, problem):
     with refused(problem and f"{entry} …{problem}… `"):
-        handler_code.refuse_arguments(code({entry: text}), entry, "a.handler")
+        handler_code.validate_signature(code({entry: text}), entry, "a.handler")
 
 
 def test_the_wrappers_look_for_the_same_functions():
     """A handler that only a wrapper knows would be refused."""
     script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
-    assert handler_code.PYTHON == FALLBACK_FUNCTIONS
-    assert f"const FALLBACKS = {list(handler_code.NODEJS)};" in script
+    assert handler_code.PYTHON_HANDLER_NAMES == FALLBACK_FUNCTIONS
+    assert f"const FALLBACKS = {list(handler_code.NODEJS_HANDLER_NAMES)};" in script
 
 
 @cases(
@@ -321,7 +324,7 @@ OWN = "import http.server\ndef main(): ...\n"
 )
 def test_a_command_is_run_only_where_nothing_else_is_found_or_it_is_named(files, named, wanted):
     found = detect(code(files), None, named)
-    assert (found.language.name, found.marked(found.called(files))) == wanted
+    assert (found.language.name, found.with_web_prefix(found.name_for_wrapper(files))) == wanted
 
 
 @cases((NEXT, True), ('{"scripts": {"start": "serve"}}', False))

@@ -84,4 +84,4 @@ PATH = '{ path = "../libs/prices" }'
 )
 def test_a_package_outside_of_the_folder_is_refused_if_it_is_needed(files, problem):
     with refused(problem, InvalidManifest):
-        monorepos.refuse(code(files), NODEJS if "package.json" in files else PYTHON)
+        monorepos.check_local_packages(code(files), NODEJS if "package.json" in files else PYTHON)

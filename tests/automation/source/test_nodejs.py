@@ -27,7 +27,7 @@ def project(files=None, **package):
 
 
 def dockerfile(files, entry="parser.js", tools=SLIM):
-    return nodejs.files(code(files), tools, entry)[1]["Dockerfile"].decode()
+    return nodejs.generate_files(code(files), tools, entry)[1]["Dockerfile"].decode()
 
 
 @cases(
@@ -110,7 +110,7 @@ def test_prepare_runs_after_the_installation_and_may_fail():
     ("app.js b.js", "app.orders", "app.orders"),
 )
 def test_handlers_have_the_path_of_their_file(paths, named, handler):
-    found, own = nodejs.files(code(paths), SLIM, paths.split()[0], named)
+    found, own = nodejs.generate_files(code(paths), SLIM, paths.split()[0], named)
     assert found == handler
     assert f'ENV HANDLER="{handler}"' in own["Dockerfile"].decode()
 
@@ -309,7 +309,7 @@ def test_typescript_that_node_cannot_run_is_compiled_in_a_build_stage(line, othe
 
 @cases(("node:20-slim", False), ("node:22.17", False), ("node:22.18", True), ("node:22", True), ("own", True))
 def test_typescript_is_always_compiled_for_older_versions_of_node(image, plain):
-    assert nodejs_project.is_plain(code(SOURCE), "src/index.ts", image) is plain
+    assert nodejs_project.runs_without_compiling(code(SOURCE), "src/index.ts", image) is plain
 
 
 @cases(True, False)

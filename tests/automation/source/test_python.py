@@ -25,7 +25,9 @@ HASHED = "one==1.0 \\\n    --hash=sha256:0\n"
 
 def installs(files, image="python:3.11-slim"):
     """Return the files that packages are installed from before the code is copied, a bar, and those after."""
-    text = python.files(code(files), Toolchain(base_image=image), "parser.py")[1]["Dockerfile"].decode()
+    text = python.generate_files(code(files), Toolchain(base_image=image), "parser.py")[1][
+        "Dockerfile"
+    ].decode()
     steps = re.findall(r"^RUN .*install_packages\.py (\S+)|^COPY code \./code$", text, re.MULTILINE)
     return " ".join(file or "|" for file in steps)
 
@@ -126,4 +128,4 @@ def test_repositories_are_cloned_where_the_image_has_git():
     ("requirements.md data/requirements.txt", ""),
 )
 def test_lists_that_no_tool_reads_by_itself_are_found(paths, unread):
-    assert python.unread(code(paths)) == unread
+    assert python.find_ignored_requirements(code(paths)) == unread

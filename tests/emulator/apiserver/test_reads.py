@@ -132,7 +132,7 @@ def log(local_api, running, monkeypatch):
     monkeypatch.setattr(running.server, "logs", logs)
     assert log(container="web").says(400, 'container "web" in pod "a" is waiting to start: ContainerCreating')
     assert log().says(400, "a container name must be specified for pod a, choose one of: [web side]")
-    statuses, log.pieces = [{"name": "web", "state": {"running": {}}}], None
+    statuses, log.stream_blob = [{"name": "web", "state": {"running": {}}}], None
     local_api.patch("pods/a/status", {"status": {"phase": "Running", "containerStatuses": statuses}})
     notes = {"kubectl.kubernetes.io/default-container": "side"}
     local_api.patch("pods/a", {"metadata": {"annotations": notes}})
@@ -157,7 +157,7 @@ def test_a_log_is_plain_text_within_the_limits_that_are_asked_for(log, local_api
 
 def test_lines_keep_the_time_of_their_first_reading_also_in_a_shortened_log(log):
     def times(*pieces):
-        log.pieces = pieces
+        log.stream_blob = pieces
         return dict(line.split(" ", 1)[::-1] for line in log(timestamps="true").body.splitlines())
 
     first, again = times(b"one\ntwo\n", b"three\n"), times(b"one\ntwo\nthree\n")
@@ -170,7 +170,7 @@ def test_a_log_may_start_with_the_rest_of_a_long_line_which_has_no_time(log, mon
     clock = itertools.count(1_769_860_800 * 10**9, 10**9)
     monkeypatch.setattr(pod_logs, "time", SimpleNamespace(time_ns=lambda: next(clock)))
     start = "x" * pod_logs.RECORD_BYTES
-    log.pieces = [f"{start}rest\ndone\n".encode()]
+    log.stream_blob = [f"{start}rest\ndone\n".encode()]
     done = "2026-01-31T12:00:02.000000000Z done\n"
     for query, text in [
         ({}, f"2026-01-31T12:00:00.000000000Z {start}rest\n{done}"),

@@ -7,7 +7,7 @@ import pytest
 
 from automation.builds import preparation
 from automation.source import build_context, monorepos
-from automation.source.code import held
+from automation.source.code import in_memory
 from automation.source.language_versions import Toolchain
 from emulator import installed_languages
 from emulator.builder.base_images import programs_image
@@ -38,12 +38,12 @@ def base_image(builder, language):
 
 
 def assemble(builder, files, **tools):
-    code = held({path: text.encode() for path, text in files.items()})
-    folder = monorepos.folder_of(code)
-    detected = build_context.detect(monorepos.inside(code, folder))
+    code = in_memory({path: text.encode() for path, text in files.items()})
+    folder = monorepos.function_folder(code)
+    detected = build_context.detect(monorepos.files_under(code, folder))
     language = detected.language.name
     images = {"base_image": base_image(builder, language), "run_image": installed_languages.GO_RUN_IMAGE}
-    wrapper = preparation.read(REPO / "runtimes" / language / "wrapper")
+    wrapper = preparation.read_wrapper(REPO / "runtimes" / language / "wrapper")
     runtime = build_context.Runtime(wrapper=wrapper, tools=Toolchain(**images, **tools))
     return build_context.assemble(code, runtime, detected, folder=folder)
 

@@ -12,7 +12,7 @@ import pytest
 import urllib3
 
 from automation.adapters import code_layer
-from automation.adapters.compiler_cache import compiled
+from automation.adapters.compiler_cache import compile_context
 from automation.adapters.registry_client import Repository
 from automation.source import go, image_layers
 from tests import image_registry
@@ -57,7 +57,7 @@ def contents(folder):
 def configuration(image, dockerfile):
     """Return an image's configuration with the history that Kaniko writes."""
     last = dockerfile[dockerfile.rfind("\nFROM") + 1 :].splitlines()
-    kept = [line for line in last if line in image_layers.PLACES or line.startswith("COPY --from")]
+    kept = [line for line in last if line in image_layers.CODE_FOLDERS or line.startswith("COPY --from")]
     history = [{"created_by": line, "empty_layer": line not in kept} for line in last]
     settings = {"Env": [f"{name}={value}" for name, value in image.config.env.items()]}
     settings |= {"Entrypoint": list(image.config.entrypoint), "WorkingDir": image.config.workdir}
@@ -71,16 +71,16 @@ def program_of(archive, builder, folder):
     (file := folder / "context.tar.gz").write_bytes(archive.read())
     root = subprocess.check_output(["go", "env", "GOROOT"], text=True).strip()
     caches = {name: builder.environ[name] for name in ("GOCACHE", "GOMODCACHE")}
-    return compiled(file, folder, {"GOROOT": root, **caches})
+    return compile_context(file, folder, {"GOROOT": root, **caches})
 
 
 def layers_of(archive, builder, folder):
     """Return the layers of a context's image up to that of the code, without compiling a program."""
     dockerfile = (unpacked(archive, folder) / "Dockerfile").read_text()
     stage = dockerfile[dockerfile.rfind("\nFROM") + 1 :]
-    place = next(line for line in reversed(stage.splitlines()) if line in image_layers.PLACES)
+    place = next(line for line in reversed(stage.splitlines()) if line in image_layers.CODE_FOLDERS)
     (folder / "Dockerfile").write_text(stage.rpartition(place)[0])
-    image_layers.code_layer(archive, image_layers.PLACES[place], 0, code := io.BytesIO())
+    image_layers.write_code_layer(archive, image_layers.CODE_FOLDERS[place], 0, code := io.BytesIO())
     return [packed(builder.built(folder, "--cache").rootfs), code.getvalue()]
 
 
@@ -96,7 +96,7 @@ def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(shared_bu
         assert answer(built, project.data) == project.answer
         assert old.below_code == new.below_code != ""
 
-        program = program_of(new.archive, builder, tmp_path) if go.compilation_of(dockerfile) else None
+        program = program_of(new.archive, builder, tmp_path) if go.parse_compilation(dockerfile) else None
         layers = layers_of(old.archive, builder, tmp_path / "old") + [b"program"] * bool(program)
         digest = registry.add(layers, configuration(built, dockerfile), "old")
         repository = Repository(urllib3.PoolManager(), registry.address, "functions", dict, insecure=True)

@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from automation.rollout_watcher import observed
+from automation.rollout_watcher import service_observation
 from components.manifests.function import knative_service
 from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
 from emulator.apiserver.store import Write
@@ -122,8 +122,10 @@ async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothin
         fn.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
     async def seen(number, what):
-        await until(lambda: (one := observed(fn.get())) and one.number == number and getattr(one, what))
-        return observed(fn.get())
+        await until(
+            lambda: (one := service_observation(fn.get())) and one.number == number and getattr(one, what)
+        )
+        return service_observation(fn.get())
 
     apply(1, "one")
     assert (await seen(1, "ready")).revision == "fn-00001"

@@ -4,7 +4,7 @@ import html
 import re
 
 from automation.events.model import FunctionId
-from automation.events.parser import SERVED
+from automation.events.parser import ACCEPTED_TYPES
 from console.starter_code import starter
 from tests.service.console_world import HOSTILE, form_of, shows, words
 from tests.service.messages import DELETE, NEWER
@@ -231,7 +231,7 @@ async def test_a_function_is_called_with_a_payload_that_stays_in_the_form(author
 async def test_every_served_type_and_no_other_has_a_form(author):
     types = re.findall(r'href="/console/events\?type=([^"]+)"', (await author.get(EVENTS)).text)
 
-    assert (sorted(types), types[0]) == (sorted(SERVED), DEPLOY)
+    assert (sorted(types), types[0]) == (sorted(ACCEPTED_TYPES), DEPLOY)
     for type in types:
         assert f'name="type" value="{type}"' in (await author.get(EVENTS, params={"type": type})).text
     for type in ("a.b", f"{NEWER}lifecycle.function.ready"):

@@ -9,7 +9,7 @@ from itertools import product
 
 import pytest
 
-from automation.calls.messages import start_id
+from automation.calls.messages import start_event_id
 from components.manifests.function import START_EVENT
 from service.sessions import COOKIE, SCHEME
 from tests.service.clients import Client, refusal
@@ -45,7 +45,10 @@ def keep_call(program, order, **attributes):
     """Have the letter of a call of shop/prices there, as the Broker gives up its start event."""
     sent = {"id": f"e-{order}", "source": "shop", "type": "order.created", "subject": f"order {order}"}
     attributes |= {"type": START_EVENT, "source": "network.notifi.shop", "subject": "prices"}
-    event_id, now = start_id(PRICES, "shop", sent["id"]), datetime.datetime.now(datetime.UTC).isoformat()
+    event_id, now = (
+        start_event_id(PRICES, "shop", sent["id"]),
+        datetime.datetime.now(datetime.UTC).isoformat(),
+    )
     program.keep(event_id, code="422", at=now, data=sent["id"], invocation=json.dumps(sent), **attributes)
     return event_id
 

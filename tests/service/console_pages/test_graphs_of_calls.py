@@ -43,7 +43,7 @@ def prometheus(other_program):
 
 @pytest.fixture
 async def client(prometheus, make, monkeypatch):
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 20)
+    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 20)
     calls = adapter.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=2)
     settings = {"functions": FunctionSettings(prometheus_uri=prometheus.url)}
     world = make(console=True, settings=settings, parts={"calls": calls})
@@ -60,7 +60,7 @@ def chart(page):
 
 
 async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client, prometheus, monkeypatch):
-    monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(statistics, "CACHE_SECONDS", 0)
     monkeypatch.setattr(adapter, "time", clock := SimpleNamespace(time=lambda: 1_700_000_123.0))
     function = {"function": "lambda-tp1-p1"}
     prometheus.series = [(function | {"status": "success"}, "50"), (function | {"status": "error"}, "2")]
@@ -90,8 +90,8 @@ async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
         (True, 60, "Invocations 720 Failed 60 Replicas 2 12 per minute", 1),
         (False, 0, "in the last hour, peaking at 12: 720, of which 60 failed.", 2),  # what was known before
     ]:
-        monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10 if is_quick else 0.02)
-        monkeypatch.setattr(statistics, "FRESH_SECONDS", fresh_seconds)
+        monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10 if is_quick else 0.02)
+        monkeypatch.setattr(statistics, "CACHE_SECONDS", fresh_seconds)
         prometheus.is_quick.set() if is_quick else prometheus.is_quick.clear()
 
         shows(page := await client.get(PAGE), said)
@@ -103,6 +103,6 @@ async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
 
     prometheus.series = []
     prometheus.is_quick.set()
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10)
+    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10)
     while "No invocations in the last hour." not in words(await client.get(PAGE)):
         await asyncio.sleep(0.01)

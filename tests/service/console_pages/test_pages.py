@@ -134,7 +134,7 @@ async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello
 
 
 async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(mia, monkeypatch):
-    monkeypatch.setattr("automation.calls.statistics.PATIENCE_SECONDS", 20)
+    monkeypatch.setattr("automation.calls.statistics.MAX_WAIT_SECONDS", 20)
     page = await mia.get(PAGE)
 
     shows(

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.runs.record import ASKED, BEGUN, SUCCEEDED, Cause, Entry
+from automation.runs.record import REQUESTED, STARTED, SUCCEEDED, Entry, TriggeringEvent
 from service.console_pages import runs
 from tests.automation.tables import cases
 from tests.service.console_world import HOSTILE, follow, press, shows, words
@@ -93,9 +93,11 @@ async def test_retries_stop_at_an_unreached_function_and_at_the_time_limit(mia, 
 
 
 async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
-    cause = Cause(id="e-9", source="shop", type="network.notifi.lambda.job.start", subject="all prices")
+    cause = TriggeringEvent(
+        id="e-9", source="shop", type="network.notifi.lambda.job.start", subject="all prices"
+    )
     begun = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=5)
-    entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (ASKED, BEGUN)]
+    entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (REQUESTED, STARTED)]
     shopping.parts.runs.add(entries)
     far = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
     monkeypatch.setattr("service.rest.runs.progress_of", far)

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.builds.history import Builds
+from automation.builds.history import BuildQueries
 from automation.events.scan_policy import Scan
 from automation.ports import LiveLog
 from service.rate_limits import Rate
@@ -36,7 +36,7 @@ async def failed(world):
 @pytest.fixture
 def one_follower(world):
     """Logs have room for one reader at a time."""
-    world.automation.builds = Builds(world.archive, world.logs, world.automation.state, max_followers=1)
+    world.automation.builds = BuildQueries(world.archive, world.logs, world.automation.state, max_followers=1)
 
 
 async def test_builds_are_listed_filtered_and_read_in_the_contracts_words(world, client):
@@ -136,8 +136,8 @@ async def test_a_kept_log_is_events_that_end_with_the_outcome_or_plain_text(worl
 
 
 async def test_a_log_begins_with_the_reason_why_its_build_has_no_node(world, client, monkeypatch):
-    monkeypatch.setattr("automation.builds.logs.PAUSE_SECONDS", 0)
-    monkeypatch.setattr("automation.builds.logs.OUTCOME_SECONDS", -1)
+    monkeypatch.setattr("automation.builds.logs.POLL_SECONDS", 0)
+    monkeypatch.setattr("automation.builds.logs.OUTCOME_TIMEOUT_SECONDS", -1)
     _, path = await begun(world)
 
     def obstacle(job):
@@ -160,7 +160,7 @@ async def following(world, client, path):
 
 
 async def test_a_log_is_streamed_to_few_until_its_build_ends(world, client, one_follower, monkeypatch):
-    monkeypatch.setattr("automation.builds.logs.PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("automation.builds.logs.POLL_SECONDS", 0.01)
     started, path = await begun(world, LOG)
     reading = await following(world, client, path)
 
@@ -187,7 +187,7 @@ async def test_a_stalled_reader_is_let_go_and_nothing_is_read_ahead(world, clien
     monkeypatch.setattr("service.rest.logs.STALLED_SECONDS", 0.2)
     started, path = await begun(world)
     endless, read, sent = MemoryStream([]), [], []
-    endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
+    endless.load = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
     world.logs.open = lambda job, *, follow: LiveLog(endless, ended=False)
 
     async def send(message):

@@ -151,9 +151,9 @@ async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_p
 async def test_a_later_event_takes_the_place_of_a_parked_one_whose_message_is_deleted(client, world):
     await deploy(world, "tp1/p1")
     plan_id = (await ask_to_delete(client)).removeprefix("/plans/")
-    assert await world.automation.event_of_plan(plan_id)
+    assert await world.automation.read_plan_event(plan_id)
 
     world.clock.forward(minutes=1)
     await world.send(world.build_start())
 
-    assert (await listed(client, "/plans"), await world.automation.event_of_plan(plan_id)) == ([], None)
+    assert (await listed(client, "/plans"), await world.automation.read_plan_event(plan_id)) == ([], None)

@@ -8,7 +8,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.outbox.outbox import EventRefused
+from automation.outbox.outbox import EventRejected
 from service.rate_limits import Rate
 from tests.automation.calls.ended_pods import a_pod
 from tests.automation.conftest import DIGEST
@@ -95,7 +95,7 @@ async def test_what_is_not_there_is_not_found(client):
 
 
 async def test_the_broker_is_tried_with_an_event(world, client):
-    for world.starts.error in (None, DependencyUnavailable("500 no exchange"), EventRefused("400")):
+    for world.starts.error in (None, DependencyUnavailable("500 no exchange"), EventRejected("400")):
         why = world.starts.error and str(world.starts.error)
         found = await client.json("/broker")
         assert found == {"takes_events": why is None, "why": why, "unready_triggers": []}

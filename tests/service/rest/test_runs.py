@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from automation.logs import queries
-from automation.runs.record import ASKED, BEGUN, FAILED, Cause, Entry
+from automation.runs.record import FAILED, REQUESTED, STARTED, Entry, TriggeringEvent
 from service import dead_letter_client
 from tests.automation.tables import cases
 from tests.service.clients import refusal
@@ -29,7 +29,7 @@ async def call(client, world, status, **said):
 
 def fail(world, event, **fields):
     """Record a call as failed; return the path of its run."""
-    cause = Cause(id=event, source="network.notifi.acme", type="order.created")
+    cause = TriggeringEvent(id=event, source="network.notifi.acme", type="order.created")
     entry = Entry(kind=FAILED, function=world.function, event=cause, **{"at": world.clock()} | fields)
     world.parts.runs.add([entry])
     return f"/runs/{entry.run_id}"
@@ -97,10 +97,10 @@ async def test_calls_that_are_still_tried_or_not_kept_count_as_failed_and_are_no
 @cases((False, 0.5), (True, None))
 async def test_a_run_is_shown_also_while_nobody_can_read_its_log(lost, progress, client, world, monkeypatch):
     monkeypatch.setattr(queries, "MAX_FAILURES", 1)
-    event = Cause(id="e-9", source="shop", type="job.start")
-    asked = Entry(kind=ASKED, function=world.function, event=event, at=world.clock())
+    event = TriggeringEvent(id="e-9", source="shop", type="job.start")
+    asked = Entry(kind=REQUESTED, function=world.function, event=event, at=world.clock())
     job = f"run-{asked.run_id}-1"
-    world.parts.runs.add([asked, replace(asked, kind=BEGUN, pod=job)])
+    world.parts.runs.add([asked, replace(asked, kind=STARTED, pod=job)])
     world.pods.write(f"{job}-x", 1, '{"progress": 0.5, "message": "half"}', function=world.function)
     world.pods.lost |= {f"{job}-x"} if lost else set()
 

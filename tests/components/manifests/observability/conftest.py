@@ -14,10 +14,10 @@ import pytest
 from starlette.applications import Starlette
 
 from automation.background.drift import OUTCOMES
-from automation.durable.runs import Numbers
+from automation.durable.runs import DurableMetrics
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, Saturated
 from automation.events.model import FunctionId, Reply
-from automation.events.parser import FAILURE_REASONS, SERVED
+from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS
 from automation.outbox.outbox import OutboxStats
 from automation.periodic_tasks import PeriodicTask
 from service.app import AppSettings, create_app
@@ -81,7 +81,7 @@ def application(automation: Recorder) -> Starlette:
     troubles = SimpleNamespace(failed_calls={one: 1}, broken={one}, unknown={one})
     metrics.registry.register(Scraped(of_outbox, lambda: OutboxStats({}, 0, None)))
     metrics.registry.register(Scraped(of_gates, lambda: dict.fromkeys(("parked", "approved", "expired"), 0)))
-    metrics.registry.register(Scraped(of_durable_runs, lambda: Numbers({"begun": 0}, 0)))
+    metrics.registry.register(Scraped(of_durable_runs, lambda: DurableMetrics({"begun": 0}, 0)))
     metrics.registry.register(Scraped(of_drift, lambda: dict.fromkeys(OUTCOMES, 0)))
     metrics.registry.register(Scraped(of_periodic_tasks, lambda: [PeriodicTask("logs", lambda ended: 0, 1)]))
     metrics.named.register(Scraped(of_troubles, lambda: troubles))
@@ -92,7 +92,7 @@ def application(automation: Recorder) -> Starlette:
 
 async def send_everything(client: httpx.AsyncClient, automation: Recorder) -> None:
     """Have events of all kinds answered, well and badly."""
-    for event_type in SERVED:
+    for event_type in ACCEPTED_TYPES:
         await _post(client, event_type)
     for reason in (*FAILURE_REASONS, "sunspots"):
         await _post(client, "network.notifi.lambda.build.failed", status="failed", reason=reason)
@@ -102,7 +102,7 @@ async def send_everything(client: httpx.AsyncClient, automation: Recorder) -> No
     for automation.reply in (*errors, Reply(status="skipped", message="seen", repeated=True)):
         await _post(client, "network.notifi.lambda.build.start")
     automation.reply = DeployFailed("x")
-    for event_type in (*SERVED, "made.up"):
+    for event_type in (*ACCEPTED_TYPES, "made.up"):
         await _post(client, event_type)
     automation.reply = usual
     await client.get("/ready")

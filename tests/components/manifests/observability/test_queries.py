@@ -121,7 +121,7 @@ def test_one_question_of_the_console_tells_of_a_minute(promtool):
     idle = {"calls": 0, "errors": 0, "instances": 1}
     minutes = {4: idle, 5: {"calls": 20, "errors": 5, "instances": 2, "median": 0.75, "slow": 0.975}, 7: idle}
     given = {f'knative_lambda_function_{name},{OURS},function="f"}}': series[name] for name in series}
-    query = observability.query(SCOPE.namespace, "f")
+    query = observability.history_query(SCOPE.namespace, "f")
     asked = [(query, at, {f'{{series="{key}"}}': told[key] for key in told}) for at, told in minutes.items()]
     promtool([objectives.calls_rule(SCOPE)], evaluated(given, *asked, interval="15s"))
 
