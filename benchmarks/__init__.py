@@ -1,1 +1,1 @@
-"""Measurements: run `make bench`. Nothing here is imported by the rooms."""
+"""Benchmarks, run by `make bench`. No other package imports this one."""

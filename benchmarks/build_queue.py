@@ -1,9 +1,8 @@
-"""`make bench-queue`: many new projects at once, beside the same builds by Kaniko alone.
+"""`make bench-queue`: many concurrent builds, compared with the same builds on plain Kaniko.
 
-Third parties send all of them in one go. Then as many Jobs that hold Kaniko and nothing else build the same
-contexts: without our queue, cache of layers and monitor, all created at once. Both have to share one node.
-
-Needs a cluster and what `benchmarks/node.py` does. Writes benchmarks/results/build_queue.json.
+Tenants submit all projects at once. Then the same number of plain Kaniko Jobs build the same contexts,
+without the platform's queue, layer cache and monitor. Both runs use one node. Requires a cluster and the
+prerequisites of `benchmarks/node.py`. Writes benchmarks/results/build_queue.json.
 """
 
 import datetime
@@ -37,17 +36,17 @@ PROJECTS: Final[tuple[Mapping[str, str], ...]] = (
     },
     {"parser.js": "exports.handler = () => {};\n"},
 )
-"""Files of a project by kind; its number takes the place of `{}`."""
-AIMS: Final = {"ours_last_s": "<= kaniko_last_s"}
-_PATIENCE_SECONDS: Final = 1800
+"""The files of each kind of project. The project's number replaces `{}`."""
+TARGETS: Final = {"ours_last_s": "<= kaniko_last_s"}
+_TIMEOUT_SECONDS: Final = 1800
 
 
 @contextmanager
-def spending(into: dict[str, float], name: str) -> Iterator[None]:
-    """Note the CPU seconds that the whole machine spends."""
+def record_cpu_time(results: dict[str, float], name: str) -> Iterator[None]:
+    """Record the CPU seconds that the whole machine uses."""
     before = _busy_seconds()
     yield
-    into[name] = round(_busy_seconds() - before)
+    results[name] = round(_busy_seconds() - before)
 
 
 def _busy_seconds() -> float:
@@ -55,7 +54,7 @@ def _busy_seconds() -> float:
     return float(sum(times) - times.idle - times.iowait - times.guest - times.guest_nice)
 
 
-def by_the_platform(environment: Environment, count: int, third_parties: int, name: str) -> list[float]:
+def build_with_platform(environment: Environment, count: int, third_parties: int, name: str) -> list[float]:
     """Send all projects at once; return the seconds after which each was built and reported."""
     parsers = [f"{name}{number}" for number in range(count)]
     owners = [f"party{number % third_parties}" for number in range(count)]
@@ -68,41 +67,43 @@ def by_the_platform(environment: Environment, count: int, third_parties: int, na
         list(pool.map(lambda parser, owner: environment.send("build.start", parser, owner), parsers, owners))
 
     def ended() -> dict[str, float]:
-        found = {parser: environment.reported("build.complete", parser) for parser in parsers}
+        reports = {parser: environment.reported("build.complete", parser) for parser in parsers}
         failed = [parser for parser in parsers if environment.reported("build.failed", parser)]
         assert not failed, failed
-        return {parser: each.at - began for parser, each in found.items() if each}
+        return {parser: report.at - began for parser, report in reports.items() if report}
 
-    eventually(lambda: len(ended()) == count, seconds=_PATIENCE_SECONDS)
+    eventually(lambda: len(ended()) == count, seconds=_TIMEOUT_SECONDS)
     seconds = ended()
     return [seconds[parser] for parser in parsers]
 
 
-def by_kaniko_alone(environment: Environment, jobs: Sequence[dict[str, Any]]) -> list[float]:
-    """Build the contexts of Jobs again without anything of ours; return the seconds until each ended."""
+def build_with_kaniko(environment: Environment, jobs: Sequence[dict[str, Any]]) -> list[float]:
+    """Rebuild the Jobs' contexts with plain Kaniko. Return the seconds until each finished."""
     path = f"/apis/batch/v1/namespaces/{environment.namespace}/jobs"
     began = time.time()
     for job in jobs:
-        environment.server.call(path, _bare(job))
+        environment.server.call(path, _plain_kaniko_job(job))
 
     def pods() -> list[dict[str, Any]]:
         return environment.get("/api/v1/namespaces/{}/pods?labelSelector=bench%3Dbare")["items"]
 
     phases: Callable[[], Counter[str]] = lambda: Counter(pod["status"]["phase"] for pod in pods())  # noqa: E731
-    eventually(lambda: phases()["Succeeded"] + phases()["Failed"] >= len(jobs), seconds=_PATIENCE_SECONDS)
+    eventually(lambda: phases()["Succeeded"] + phases()["Failed"] >= len(jobs), seconds=_TIMEOUT_SECONDS)
     assert phases() == {"Succeeded": len(jobs)}, phases()
     ends = (pod["status"]["containerStatuses"][0]["state"]["terminated"]["finishedAt"] for pod in pods())
     return [datetime.datetime.fromisoformat(end).timestamp() - began for end in ends]
 
 
-def _bare(job: dict[str, Any]) -> dict[str, Any]:
-    """Return a Job with the executor of this one only, which keeps no layers for others."""
+def _plain_kaniko_job(job: dict[str, Any]) -> dict[str, Any]:
+    """Return a Job that runs only this Job's executor, without the layer cache."""
     spec = job["spec"]["template"]["spec"]
-    (executor,) = (each for each in spec["containers"] if each["name"] == kaniko.EXECUTOR)
-    ours = ("--cache", "--compressed-caching", "--destination", "--digest-file")
-    target = next(each for each in executor["args"] if each.startswith("--destination="))
-    theirs = [each for each in executor["args"] if not each.startswith(ours)]
-    container = {**executor, "args": [*theirs, f"{target}-bare"]}
+    (executor,) = (
+        container_spec for container_spec in spec["containers"] if container_spec["name"] == kaniko.EXECUTOR
+    )
+    platform_flags = ("--cache", "--compressed-caching", "--destination", "--digest-file")
+    target = next(arg for arg in executor["args"] if arg.startswith("--destination="))
+    plain_args = [arg for arg in executor["args"] if not arg.startswith(platform_flags)]
+    container = {**executor, "args": [*plain_args, f"{target}-bare"]}
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -118,23 +119,23 @@ def _bare(job: dict[str, Any]) -> dict[str, Any]:
 
 
 def storage_requests(log: str, builds: int) -> dict[str, float]:
-    """Return how many a build takes, by their price in S3; a DELETE is free."""
-    found = re.findall(r'"(PUT|GET|HEAD) (\S+) HTTP', log)
-    dear = sum(method == "PUT" or "list-type=2" in target for method, target in found)
-    return {"PUT, LIST": round(dear / builds), "GET, HEAD": round((len(found) - dear) / builds)}
+    """Return the number of requests per build, by S3 price class. DELETE is free."""
+    requests = re.findall(r'"(PUT|GET|HEAD) (\S+) HTTP', log)
+    expensive = sum(method == "PUT" or "list-type=2" in target for method, target in requests)
+    return {"PUT, LIST": round(expensive / builds), "GET, HEAD": round((len(requests) - expensive) / builds)}
 
 
 def cached_mib() -> float:
-    """Return the size of all layers that builds have left for later ones."""
+    """Return the total size of the cached layers."""
     layers = {}
-    for tag in _registry("tags/list")["tags"]:
-        for layer in _registry(f"manifests/{tag}")["layers"]:
+    for tag in _registry_get("tags/list")["tags"]:
+        for layer in _registry_get(f"manifests/{tag}")["layers"]:
             layers[layer["digest"]] = layer["size"]
     return round(sum(layers.values()) / 2**20, 1)
 
 
-def _registry(path: str) -> dict[str, Any]:
-    """Ask for something of the repository of cached layers."""
+def _registry_get(path: str) -> dict[str, Any]:
+    """Send a GET request to the layer cache repository."""
     url = f"http://{REGISTRY}/v2/{naming.cache_repository('dev')}/{path}"
     kinds = ("vnd.oci.image.manifest.v1", "vnd.docker.distribution.manifest.v2")
     accept = {"Accept": ", ".join(f"application/{kind}+json" for kind in kinds)}
@@ -142,22 +143,22 @@ def _registry(path: str) -> dict[str, Any]:
         return dict(json.load(response))
 
 
-def measure(place: Node, count: int, third_parties: int) -> dict[str, Any]:
-    """Return how long each way took, and what it cost."""
+def measure(bench_node: Node, count: int, third_parties: int) -> dict[str, Any]:
+    """Return the duration and cost of both build methods."""
     cpu: dict[str, float] = {}
-    with place.environment(quotaFunctions=str(count + 10)) as environment:
-        # An environment in which somebody has built before: the node has Kaniko's image.
-        by_the_platform(environment, 1, 1, "first")
+    with bench_node.environment(quotaFunctions=str(count + 10)) as environment:
+        # Warm up, so that the node has Kaniko's image.
+        build_with_platform(environment, 1, 1, "first")
         jobs_path = "/apis/batch/v1/namespaces/{}/jobs"
         known = {job["metadata"]["name"] for job in environment.get(jobs_path)["items"]}
-        before = len(place.requests.read_text())
-        with spending(cpu, "ours"):
-            ours = by_the_platform(environment, count, third_parties, "project")
-        requests = place.requests.read_text()[before:]
+        before = len(bench_node.requests.read_text())
+        with record_cpu_time(cpu, "ours"):
+            ours = build_with_platform(environment, count, third_parties, "project")
+        requests = bench_node.requests.read_text()[before:]
         cached = cached_mib()
         jobs = [job for job in environment.get(jobs_path)["items"] if job["metadata"]["name"] not in known]
-        with spending(cpu, "kaniko"):
-            bare = by_kaniko_alone(environment, jobs)
+        with record_cpu_time(cpu, "kaniko"):
+            bare = build_with_kaniko(environment, jobs)
     lasts = [max(ours[number::third_parties]) for number in range(third_parties)]
     return {
         "projects": count,
@@ -175,6 +176,6 @@ def measure(place: Node, count: int, third_parties: int) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    given = options(__doc__, projects=(50, "sent at once"), third_parties=(5, "who send them"))
-    with cluster() as target, node(target) as place:
-        publish("build_queue", measure(place, given.projects, given.third_parties), AIMS)
+    args = options(__doc__, projects=(50, "sent at once"), third_parties=(5, "who send them"))
+    with cluster() as target, node(target) as bench_node:
+        publish("build_queue", measure(bench_node, args.projects, args.third_parties), TARGETS)

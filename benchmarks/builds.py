@@ -1,9 +1,9 @@
-"""`make bench-builds`: what a build costs around the build itself. Writes benchmarks/results/builds.json.
+"""`make bench-builds`: the overhead of a build. Writes benchmarks/results/builds.json.
 
-A context of 200 MB in 5,000 files and one of a usual parser are made and stored by a process of their own,
-from and into the local object store, which is another process on the same cores. The monitor is the real one,
-before an API server and a broker of the tests. The runtimes' figures are those of benchmarks/runtimes.py
-and benchmarks/peers.py.
+A child process assembles and stores a context of 200 MB in 5,000 files, and the context of a typical
+function. It uses the local object store, which is another process on the same cores. The real build monitor
+runs against the tests' API server and broker. The runtime figures come from benchmarks/runtimes.py and
+benchmarks/peers.py.
 """
 
 import argparse
@@ -37,7 +37,7 @@ SMALL_BYTES: Final = 20_000
 SMALL_ROUNDS: Final = 200
 REPORTS: Final = 5
 CODE, CONTEXTS = "code", "contexts"
-AIMS = {
+TARGETS = {
     "big_context_mb_per_s": ">= 60",
     "big_context_peak_rss_mib": "< 150",
     "monitor_peak_rss_mib": "<= 40",
@@ -64,31 +64,29 @@ uvloop.run(main())
 
 
 def put_sources(root: Path) -> None:
-    """Lay a big and a small parser into the object store's folder; text that compresses as code does."""
-    chance = random.Random(20261123)
-    words = [
-        "".join(chance.choices("abcdefghijklmnopqrstuvwxyz_", k=chance.randint(2, 10))) for _ in range(3000)
-    ]
+    """Write a large and a small function to the object store. The text compresses like code."""
+    rng = random.Random(20261123)
+    words = ["".join(rng.choices("abcdefghijklmnopqrstuvwxyz_", k=rng.randint(2, 10))) for _ in range(3000)]
     for number in range(FILES):
         file = root / CODE / "big" / f"d{number // 100:02}" / f"f{number:04}.py"
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(_text(chance, words, FILE_BYTES))
+        file.write_bytes(_text(rng, words, FILE_BYTES))
     (root / CODE / "big" / "parser.py").write_bytes(b"def handler(event): ...\n")
     small = root / CODE / "small" / "parser.py"
     small.parent.mkdir()
-    small.write_bytes(_text(chance, words, SMALL_BYTES))
+    small.write_bytes(_text(rng, words, SMALL_BYTES))
     (root / CONTEXTS).mkdir()
 
 
-def _text(chance: random.Random, words: Sequence[str], size: int) -> bytes:
-    return " ".join(chance.choices(words, k=size // 4)).encode()[:size]
+def _text(rng: random.Random, words: Sequence[str], size: int) -> bytes:
+    return " ".join(rng.choices(words, k=size // 4)).encode()[:size]
 
 
 @contextlib.contextmanager
 def object_store(root: Path, requests: Path | None = None, **options: str) -> Iterator[tuple[str, int]]:
-    """Run the local object store in a process of its own; gives its URL and its process id.
+    """Run the local object store in a child process, and yield its URL and process ID.
 
-    The file `requests` gets a line for each request.
+    Each request is logged to the file `requests`.
     """
     command = [sys.executable, "-c", _SERVER, str(root), json.dumps(options), str(requests or "")]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
@@ -100,15 +98,15 @@ def object_store(root: Path, requests: Path | None = None, **options: str) -> It
         process.communicate()
 
 
-def in_child(part: str, url: str) -> dict[str, float]:
+def measure_in_child(part: str, url: str) -> dict[str, float]:
     """Return the measurements of one part, made in a new process."""
     command = [sys.executable, "-m", "benchmarks.builds", "--part", part, "--storage", url]
-    done = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True)
-    return dict(json.loads(done.stdout))
+    process = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True)
+    return dict(json.loads(process.stdout))
 
 
-class Maker:
-    """Makes and stores contexts as the service does for a build.start."""
+class ContextBuilder:
+    """Assembles and stores build contexts as the control plane does for build.start."""
 
     def __init__(self, url: str) -> None:
         settings = AutomationSettings(
@@ -127,14 +125,14 @@ class Maker:
         self.store = S3Store(settings)
 
     def make(self, parser: str) -> int:
-        """Make the context of a parser and store it; return the bytes of its code."""
+        """Assemble and store a function's context. Return the size of its code in bytes."""
         code = self.store.load(ObjectLocation(bucket=CODE, key=f"{parser}/"))
-        made = self._assembled(code)
-        with made.archive:
-            self.store.put_context(f"build-context/{parser}/context.tar.gz", made.archive)
+        context = self._assemble(code)
+        with context.archive:
+            self.store.put_context(f"build-context/{parser}/context.tar.gz", context.archive)
         return sum(code.sizes.values())
 
-    def _assembled(self, code: Code) -> build_context.BuildContext:
+    def _assemble(self, code: Code) -> build_context.BuildContext:
         detected = build_context.detect(code)
         runtime = build_context.Runtime(
             wrapper=self._wrappers[detected.language.name],
@@ -143,17 +141,17 @@ class Maker:
         return build_context.assemble(code, runtime, detected)
 
 
-def big(url: str) -> dict[str, float]:
+def measure_large_context(url: str) -> dict[str, float]:
     """Return speed, CPU time and peak memory of the context of 200 MB."""
-    maker = Maker(url)
-    # S3 has had the hashes of its objects since they were uploaded; the local store takes those of files that
-    # were put into its folder when it is first asked for them, half a second for 200 MB.
-    maker.store.load(ObjectLocation(bucket=CODE, key="big/"))
+    builder = ContextBuilder(url)
+    # Warm up. S3 computes hashes at upload. The local store hashes files in its folder on first use, which
+    # takes half a second for 200 MB.
+    builder.store.load(ObjectLocation(bucket=CODE, key="big/"))
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     began, cpu = time.perf_counter(), time.process_time()
-    size = maker.make("big")
+    size = builder.make("big")
     seconds, cpu = time.perf_counter() - began, time.process_time() - cpu
-    maker.store.close()
+    builder.store.close()
     return {
         "big_context_mb_per_s": round(size / 1e6 / seconds, 1),
         "big_context_mb_per_cpu_s": round(size / 1e6 / cpu, 1),
@@ -163,26 +161,26 @@ def big(url: str) -> dict[str, float]:
     }
 
 
-def small(url: str) -> dict[str, Any]:
-    """Return time and CPU time of a usual parser's context."""
-    maker = Maker(url)
-    maker.make("small")
+def measure_small_context(url: str) -> dict[str, Any]:
+    """Return the duration and CPU time of a typical function's context."""
+    builder = ContextBuilder(url)
+    builder.make("small")
     cpu, seconds = time.process_time(), []
     for _ in range(SMALL_ROUNDS):
         began = time.perf_counter()
-        maker.make("small")
+        builder.make("small")
         seconds.append(time.perf_counter() - began)
     cpu = time.process_time() - cpu
-    maker.store.close()
+    builder.store.close()
     return {
         "small_context_ms": percentiles(seconds),
         "small_context_cpu_ms": round(cpu / SMALL_ROUNDS * 1000, 2),
     }
 
 
-def monitor(folder: Path) -> dict[str, float]:
+def measure_monitor(folder: Path) -> dict[str, float]:
     """Return the monitor's peak memory, and the time from a container's end to the broker's receipt."""
-    runs = [_report(folder) for _ in range(REPORTS)]
+    runs = [_measure_report(folder) for _ in range(REPORTS)]
     return {
         "monitor_peak_rss_mib": round(max(memory for memory, _ in runs), 1),
         "monitor_report_ms": round(statistics.median(seconds for _, seconds in runs) * 1000, 1),
@@ -190,7 +188,7 @@ def monitor(folder: Path) -> dict[str, float]:
     }
 
 
-def _report(folder: Path) -> tuple[float, float]:
+def _measure_report(folder: Path) -> tuple[float, float]:
     token = folder / "token"
     token.write_text("secret-1\n")
     api, broker = ApiServer(), Broker()
@@ -227,37 +225,41 @@ def _monitor_environment(api: str, broker: str, token: Path) -> dict[str, str]:
 
 
 def measure() -> dict[str, Any]:
-    """Return every figure but the runtimes'."""
+    """Return all results except those of the runtimes."""
     with tempfile.TemporaryDirectory(prefix="bench-builds-") as folder:
         root = Path(folder) / "buckets"
         put_sources(root)
         with object_store(root) as (url, store):
             before = cpu_seconds(store)
-            contexts: dict[str, Any] = in_child("big", url)
+            contexts: dict[str, Any] = measure_in_child("big", url)
             contexts["big_context_store_cpu_s"] = round(cpu_seconds(store) - before, 2)
-            contexts |= in_child("small", url)
-        return {**contexts, **monitor(Path(folder))}
+            contexts |= measure_in_child("small", url)
+        return {**contexts, **measure_monitor(Path(folder))}
 
 
 def main() -> int:
-    """Measure everything, print it, and write it down."""
+    """Run all measurements, then print and save the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--part", choices=("big", "small"), help="measure this in this process, print JSON")
     parser.add_argument("--storage", default="", help="URL of the object store, with --part")
     parser.add_argument("--without-runtimes", action="store_true", help="keep the runtimes' figures")
     options = parser.parse_args()
     if options.part:
-        print(json.dumps({"big": big, "small": small}[options.part](options.storage)))
+        print(
+            json.dumps(
+                {"big": measure_large_context, "small": measure_small_context}[options.part](options.storage)
+            )
+        )
         return 0
     file = RESULTS / "builds.json"
-    known = json.loads(file.read_text()) if file.exists() else {}
-    publish("builds", measure(), AIMS)
+    previous = json.loads(file.read_text()) if file.exists() else {}
+    publish("builds", measure(), TARGETS)
     for part, module in (("runtimes", runtimes), ("peers", peers)):
-        found = known.get(part, {})
+        results = previous.get(part, {})
         if not options.without_runtimes:
-            found = module.measure()
-            module.show(found)
-        runtimes.keep(part, found)
+            results = module.measure()
+            module.show(results)
+        runtimes.save_results(part, results)
     return 0
 
 

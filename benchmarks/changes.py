@@ -1,9 +1,8 @@
-"""`make bench-changes`: the time from changed code to the new answer, by phase, with and without a build.
+"""`make bench-changes`: the time from a code change to the new response, by phase.
 
-Needs a cluster with Knative Serving, and what `benchmarks/node.py` does.
-Writes benchmarks/results/changes.json.
-
-A relay stands in for the Broker. Times are those of the containers' logs and of the API server's watches.
+Requires a cluster with Knative Serving and the prerequisites of `benchmarks/node.py`. Writes
+benchmarks/results/changes.json. A relay replaces the Broker. Timestamps come from container logs and API
+server watches.
 """
 
 import datetime
@@ -29,15 +28,15 @@ from tests.registries import PAGES, go_sum
 
 NAME: Final = "changing"
 BUILD_PHASES: Final = ("service_starts_job", "node_starts_build", "build", "monitor_reports")
-"""Phases of a Job; where the service makes the image there are none."""
+"""The phases of a build Job. They do not occur if the control plane creates the image."""
 PHASES: Final = (
     "service_updates_function",
     "knative_creates_pod",
     "node_starts_function",
     "knative_moves_traffic",
 )
-"""Phases between the other times of `Bench.change`."""
-OURS: Final = ("service_starts_job", "monitor_reports", "service_updates_function")
+"""The phases between the remaining timestamps of `Bench.change`."""
+PLATFORM_PHASES: Final = ("service_starts_job", "monitor_reports", "service_updates_function")
 SOURCES: Final = {
     "python": {"parser.py": "def handler(event):\n    return NUMBER\n"},
     "nodejs": {"parser.js": "exports.handler = () => { return NUMBER };\n"},
@@ -48,23 +47,23 @@ SOURCES: Final = {
         "go.sum": go_sum(PAGES),
     },
 }
-"""Files of a function that answers with NUMBER, by language."""
-WAYS: Final = {
+"""The files of a function that returns NUMBER, by language."""
+BUILD_METHODS: Final = {
     "python": ("built", "job", "service"),
     "nodejs": ("built", "job", "service"),
     "go": ("built", "job", "uncached"),
 }
-"""Who makes the image: a build as for new dependencies, a Job that replaces the code, or the service.
+"""How the image is created: a full build, a Job that replaces the code, or the control plane.
 
-Go has to compile: only the code, or with changed dependencies all that it uses. The Job does the former.
+Go must compile either the code only, as the Job does, or also its dependencies if they changed.
 """
-AIMS: Final = {f"{language}_built_ours_ms": "<= 1000" for language in SOURCES}
+TARGETS: Final = {f"{language}_built_ours_ms": "<= 1000" for language in SOURCES}
 _REVISION: Final = "serving.knative.dev/revision"
-_PATIENCE_SECONDS: Final = 180
+_TIMEOUT_SECONDS: Final = 180
 
 
-class Watched:
-    """All states of a collection's objects, with the times at which the API server told of them."""
+class WatchRecorder:
+    """Records every state of a collection's objects, with the time at which it was received."""
 
     def __init__(self, client: Client, path: str) -> None:
         self._client, self._path = client, path
@@ -80,11 +79,11 @@ class Watched:
             except (Gone, Unreachable):
                 time.sleep(1)
 
-    def first(self, wanted: Callable[[Json], bool]) -> tuple[float, Json]:
-        """Wait for the first state like this; return its time and the object."""
-        matches = lambda: next((each for each in self._seen if wanted(each[1])), None)  # noqa: E731
-        found: tuple[float, Json] = eventually(matches, seconds=_PATIENCE_SECONDS)
-        return found
+    def first(self, predicate: Callable[[Json], bool]) -> tuple[float, Json]:
+        """Wait for the first matching state. Return its time and the object."""
+        matches = lambda: next((entry for entry in self._seen if predicate(entry[1])), None)  # noqa: E731
+        match: tuple[float, Json] = eventually(matches, seconds=_TIMEOUT_SECONDS)
+        return match
 
 
 class Bench:
@@ -94,26 +93,26 @@ class Bench:
         self._environment, self._client = environment, client
         home = f"namespaces/{environment.namespace}"
         self._pods = f"/api/v1/{home}/pods"
-        self._pod_states = Watched(client, self._pods)
-        self._service_states = Watched(client, f"/apis/{function.SERVING}/{home}/services")
+        self._pod_states = WatchRecorder(client, self._pods)
+        self._service_states = WatchRecorder(client, f"/apis/{function.SERVING}/{home}/services")
 
-    def change(self, language: str, way: str, number: int) -> dict[str, int]:
-        """Deploy new code and wait for its answer; return the length of each phase in milliseconds."""
-        name = f"{NAME}-{language}-{way}"
+    def change(self, language: str, method: str, number: int) -> dict[str, int]:
+        """Deploy new code and wait for its response. Return each phase's duration in milliseconds."""
+        name = f"{NAME}-{language}-{method}"
         files = {path: text.replace("NUMBER", str(number)) for path, text in SOURCES[language].items()}
-        if way == "uncached":
+        if method == "uncached":
             files["go.mod"] += f"// {number}\n"
         self._environment.put_files(name, files)
-        place = {"bucket": naming.source_bucket("dev"), "key": naming.source_prefix(name)}
+        location = {"bucket": naming.source_bucket("dev"), "key": naming.source_prefix(name)}
         spec = {
-            "source": {"type": "s3", "s3": place},
+            "source": {"type": "s3", "s3": location},
             "runtime": {"language": language},
-            # An image of a function with equal packages would do for the first one.
-            "build": {"forceRebuild": way == "built" or number == 1},
+            # Otherwise the first build could reuse the image of a function with the same packages.
+            "build": {"forceRebuild": method == "built" or number == 1},
         }
         sent = time.time()
         started = self._environment.command("command.function.deploy", name, {"spec": spec})
-        build = [] if way == "service" and number > 1 else self._build(started["job_name"])
+        build = [] if method == "service" and number > 1 else self._build_times(started["job_name"])
         updated, service = self._service_states.first(
             lambda service: (
                 service["metadata"]["name"] == started["service_name"]
@@ -122,25 +121,25 @@ class Bench:
         )
         revision = f"{service['metadata']['name']}-{number:05}"
         created, _ = self._pod_states.first(
-            lambda pod: _label(pod, _REVISION) == revision and _is(pod, "PodScheduled")
+            lambda pod: _label(pod, _REVISION) == revision and _has_condition(pod, "PodScheduled")
         )
         ready, _ = self._pod_states.first(
-            lambda pod: _label(pod, _REVISION) == revision and _is(pod, "Ready")
+            lambda pod: _label(pod, _REVISION) == revision and _has_condition(pod, "Ready")
         )
-        while self._answer(name) != number:
+        while self._invoke(name) != number:
             time.sleep(0.02)
         times = [sent, *build, updated, created, ready, time.time()]
         names = (*(BUILD_PHASES if build else ()), *PHASES)
         lengths = [round(1000 * (end - start)) for start, end in itertools.pairwise(times)]
         return {**dict(zip(names, lengths, strict=True)), "all": sum(lengths)}
 
-    def _build(self, job: str) -> list[float]:
-        """Return when a build's pod had a node, its work began and ended, and the monitor told so."""
+    def _build_times(self, job: str) -> list[float]:
+        """Return when the pod was scheduled, the build started and ended, and the monitor reported."""
         scheduled, pod = self._pod_states.first(
-            lambda pod: _label(pod, "job-name") == job and _is(pod, "PodScheduled")
+            lambda pod: _label(pod, "job-name") == job and _has_condition(pod, "PodScheduled")
         )
         ended = lambda: [at for at, line in self._log(pod, MONITOR) if "the build has ended" in line]  # noqa: E731
-        (reported,) = eventually(ended, seconds=_PATIENCE_SECONDS)
+        (reported,) = eventually(ended, seconds=_TIMEOUT_SECONDS)
         log = self._log(pod, kaniko.EXECUTOR)
         return [scheduled, log[0][0], log[-1][0], reported]
 
@@ -154,7 +153,7 @@ class Bench:
         split = (line.partition(" ") for line in lines)
         return [(datetime.datetime.fromisoformat(at).timestamp(), text) for at, _, text in split]
 
-    def _answer(self, name: str) -> Any:
+    def _invoke(self, name: str) -> Any:
         try:
             return self._environment.command("invoke.sync", name, {"payload": {}})["result"]["body"]
         except HTTPError as error:
@@ -166,33 +165,35 @@ def _label(pod: Json, name: str) -> str:
     return str(pod["metadata"].get("labels", {}).get(name))
 
 
-def _is(pod: Json, condition: str) -> bool:
+def _has_condition(pod: Json, condition: str) -> bool:
     conditions = pod["status"].get("conditions") or ()
-    return any((each["type"], each["status"]) == (condition, "True") for each in conditions)
+    return any((entry["type"], entry["status"]) == (condition, "True") for entry in conditions)
 
 
 def measure(rounds: int) -> dict[str, Any]:
-    """Return the median of each phase, by language and way.
+    """Return the median duration of each phase, by language and build method.
 
-    The first round, which builds the image that others reuse, does not count.
+    The first round is excluded, because it builds the image that later rounds reuse.
     """
-    seen: dict[str, list[int]] = defaultdict(list)
-    # Builds fit on a node of two cores beside Knative's own pods.
+    samples: dict[str, list[int]] = defaultdict(list)
+    # Small requests let builds fit on a two-core node together with Knative's pods.
     small = {"buildRequestsMillicores": "100", "buildRequestsMib": "256"}
-    with cluster(serving=True) as target, node(target) as place:
+    with cluster(serving=True) as target, node(target) as bench_node:
         for reuse in ("job", "service"):
-            with place.environment(**small, buildReuse=reuse) as environment:
-                changing = Bench(environment, target.client)
+            with bench_node.environment(**small, buildReuse=reuse) as environment:
+                bench = Bench(environment, target.client)
                 # One language after the other: each function changes again before it is scaled to zero.
-                for language, known in WAYS.items():
-                    ways = [way for way in known if (way == "service") == (reuse == "service")]
-                    for number, way in itertools.product(range(1, rounds + 2), ways):
-                        phases = changing.change(language, way, number)
-                        phases["ours"] = sum(phases.get(name, 0) for name in OURS)
+                for language, language_methods in BUILD_METHODS.items():
+                    methods = [
+                        method for method in language_methods if (method == "service") == (reuse == "service")
+                    ]
+                    for number, method in itertools.product(range(1, rounds + 2), methods):
+                        phases = bench.change(language, method, number)
+                        phases["ours"] = sum(phases.get(name, 0) for name in PLATFORM_PHASES)
                         for name, length in phases.items() if number > 1 else ():
-                            seen[f"{language}_{way}_{name}_ms"].append(length)
-    return {"rounds": rounds, **{name: statistics.median(lengths) for name, lengths in seen.items()}}
+                            samples[f"{language}_{method}_{name}_ms"].append(length)
+    return {"rounds": rounds, **{name: statistics.median(lengths) for name, lengths in samples.items()}}
 
 
 if __name__ == "__main__":
-    publish("changes", measure(options(__doc__, rounds=(10, "changes that count")).rounds), AIMS)
+    publish("changes", measure(options(__doc__, rounds=(10, "changes that count")).rounds), TARGETS)

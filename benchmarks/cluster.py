@@ -1,4 +1,4 @@
-"""The API server that a benchmark works on: KUBECONFIG, else ../shared/cluster; without one it says so."""
+"""Finds the cluster for a benchmark: KUBECONFIG, or else ../shared/cluster."""
 
 import contextlib
 import functools
@@ -24,7 +24,7 @@ _NAMESPACES: Final = "/api/v1/namespaces"
 
 @dataclass(frozen=True)
 class Cluster:
-    """A cluster that knows the operators' kinds, and a namespace for one benchmark."""
+    """A cluster with the operators' CRDs, and a namespace for one benchmark."""
 
     kubeconfig: str
     namespace: str
@@ -33,7 +33,7 @@ class Cluster:
 
 @contextlib.contextmanager
 def cluster(*, serving: bool = False) -> Iterator[Cluster]:
-    """Prepare a namespace and take it away afterwards. SystemExit without a cluster, or Knative `serving`."""
+    """Create a temporary namespace. Exit if there is no cluster or `serving` is not available."""
     path, namespace = os.environ.get("KUBECONFIG") or _test_cluster(), f"bench-{secrets.token_hex(4)}"
     with contextlib.closing(Client(functools.partial(connect, Source(kubeconfig=path)))) as client:
         try:
@@ -62,7 +62,7 @@ def _test_cluster() -> str:
 
 
 def _install_definitions(client: Client) -> None:
-    """Make the kinds of ../shared/crds known where they are not; they stay, as they do after the tests."""
+    """Install missing CRDs from ../shared/crds. They are not removed afterwards."""
     present = {item["metadata"]["name"] for item in client.list(_DEFINITIONS)["items"]}
     for source in sorted((SHARED / "crds").glob("*.yaml")):
         (document,) = decode(source.read_text())

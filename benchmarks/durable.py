@@ -1,6 +1,6 @@
-"""`make bench-durable`: durable runs over several replicas, and over their ends.
+"""`make bench-durable`: durable runs across several replicas and replica failures.
 
-Replicas, the function and the object store are processes of their own, as in `tests.automation.durable`.
+The replicas, the function and the object store are separate processes, as in `tests.automation.durable`.
 """
 
 import os
@@ -23,7 +23,7 @@ from tests.automation.durable.injected_faults import injected_faults
 from tests.automation.durable.processes import anomalies, processes
 from tests.automation.storage import CONTEXTS, over_s3
 
-AIMS: Final = {
+TARGETS: Final = {
     "faults": "all ended, none doubled or lost",
     "at_once": "one call each",
     "on_time_ms": "p99 <= 2000",
@@ -33,15 +33,15 @@ AIMS: Final = {
 }
 REPLICAS: Final = 3
 RUNS: Final = 120
-LONGEST_SECONDS: Final = 600
-"""After this time without an end the oldest run counts as stuck."""
+MAX_RUN_SECONDS: Final = 600
+"""The oldest run counts as stuck if it does not finish within this time."""
 SOON_SECONDS: Final = 10.0
 MONTH: Final = 30 * 24 * 3600
 
 
-def faults(seconds: float, pause: float, count: int) -> Measured:
-    """Cause one fault after the other while runs wait for time, and for two people at once."""
-    runs, left = list[str](), list[str]()
+def measure_faults(seconds: float, pause: float, count: int) -> Measured:
+    """Inject faults one after another while runs wait for a timer and for two callbacks."""
+    runs, pending = list[str](), list[str]()
     with (
         tempfile.TemporaryDirectory() as folder,
         processes(Path(folder), REPLICAS) as running,
@@ -49,44 +49,44 @@ def faults(seconds: float, pause: float, count: int) -> Measured:
     ):
         now = ended_at = time.time()
         end = now + seconds
-        while (left or now < end or len(runs) < count) and now < ended_at + LONGEST_SECONDS:
-            while len(left) < RUNS and (now < end or len(runs) < count):
-                left.append(f"r{len(runs)}")
-                runs.append(left[-1])
-                running.begin(left[-1], steps=3, seconds=0.3, people=2)
-            oldest, left = left[0], running.left(left)
+        while (pending or now < end or len(runs) < count) and now < ended_at + MAX_RUN_SECONDS:
+            while len(pending) < RUNS and (now < end or len(runs) < count):
+                pending.append(f"r{len(runs)}")
+                runs.append(pending[-1])
+                running.begin(pending[-1], steps=3, seconds=0.3, people=2)
+            oldest, pending = pending[0], running.left(pending)
             time.sleep(0.5)
             now = time.time()
-            if oldest not in left:
+            if oldest not in pending:
                 ended_at = now
         effects = {(run, number) for _, run, number, _ in running.told("step")}
-        found = anomalies(running, runs)
-    numbers = {"runs": len(runs), "ended": len(runs) - len(found["not ended"]), "effects": len(effects)}
+        problems = anomalies(running, runs)
+    numbers = {"runs": len(runs), "ended": len(runs) - len(problems["not ended"]), "effects": len(effects)}
     return {
-        "faults": {**numbers, "doubled": len(found["doubled"]), "lost": len(found["lost"])},
+        "faults": {**numbers, "doubled": len(problems["doubled"]), "lost": len(problems["lost"])},
         "caused": dict(caused),
-        "anomalies": [each for kind in found.values() for each in kind],
+        "anomalies": [problem for kind in problems.values() for problem in kind],
     }
 
 
-def at_once(count: int) -> Measured:
-    """Let all replicas find the same runs, whose own replica has ended."""
+def measure_contention(count: int) -> Measured:
+    """Let all replicas discover the same orphaned runs at once."""
     runs = [f"r{number}" for number in range(count)]
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
-        _wake(Path(folder), runs)
+        _store_orphaned_runs(Path(folder), runs)
         until(lambda: len(running.told("step")) >= count, 600)
         until(lambda: all(running.describe(run)["Status"] == "SUCCEEDED" for run in runs[::100]), 60)
         entries = [_entries(Path(folder), run) for run in runs]
-    calls = Counter(sum(entry.kind == CALLED for entry in each) for each in entries)
+    calls = Counter(sum(entry.kind == CALLED for entry in journal) for journal in entries)
     return {"at_once": {f"{calls} calls": number for calls, number in calls.items()}}
 
 
-def on_time(waiting: int, due: int) -> Measured:
+def measure_timer_accuracy(waiting: int, due: int) -> Measured:
     """Wake some runs at one moment, while many others wait for longer."""
-    chance, runs, now = random.Random(1), [f"r{number}" for number in range(due)], time.time()
+    rng, runs, now = random.Random(1), [f"r{number}" for number in range(due)], time.time()
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         for number in range(waiting):
-            at = int((now + chance.uniform(3600, MONTH)) * 1000)
+            at = int((now + rng.uniform(3600, MONTH)) * 1000)
             _store(Path(folder), Timer(at, f"later{number}", "gone").key)
         moment = time.time() + 2 * SOON_SECONDS
         for run in runs:
@@ -95,14 +95,14 @@ def on_time(waiting: int, due: int) -> Measured:
         late = [_lateness(Path(folder), run) for run in runs]
         journal = Journal(S3Objects(over_s3(running.storage)))
         began = time.perf_counter()
-        found = sum(1 for _ in journal.due_timers(time.time(), time.time() - 3600))
+        key_count = sum(1 for _ in journal.due_timers(time.time(), time.time() - 3600))
         listing = time.perf_counter() - began
         journal.close()
-    return {"on_time_ms": percentiles(late), "listing": {"ms": round(listing * 1000), "keys": found}}
+    return {"on_time_ms": percentiles(late), "listing": {"ms": round(listing * 1000), "keys": key_count}}
 
 
-def away(seconds: float) -> Measured:
-    """End all replicas while runs wait, and start one again later."""
+def measure_outage_recovery(seconds: float) -> Measured:
+    """Stop all replicas while runs wait, and restart one later."""
     runs = [f"r{number}" for number in range(RUNS)]
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         for run in runs:
@@ -117,26 +117,26 @@ def away(seconds: float) -> Measured:
         return {"away_s": round(time.time() - began, 1)}
 
 
-def steps(count: int) -> Measured:
-    """Carry out many steps in one run: what each costs, and whether the last ones cost more."""
+def measure_steps(count: int) -> Measured:
+    """Execute many steps in one run. Measure the cost per step, and whether it grows."""
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), 1) as running:
         process = psutil.Process(running.pids["replica-0"])
         running.begin("r1", steps=count, waits=False)
-        found, before, cpu = Measured(), time.time(), sum(process.cpu_times()[:2])
+        results, before, cpu = Measured(), time.time(), sum(process.cpu_times()[:2])
         for part in (count // 10, count):
             until(lambda part=part: len(running.told("step")) >= part, 600)
             now, used = time.time(), sum(process.cpu_times()[:2])
-            number = part - sum(each["steps"] for each in found.values())
-            each = {
+            number = part - sum(result["steps"] for result in results.values())
+            timing = {
                 "ms": round((now - before) * 1000 / number, 1),
                 "cpu_ms": round((used - cpu) * 1000 / number, 2),
             }
-            found[f"steps_to_{part}"], before, cpu = {"steps": number, **each}, now, used
-    return found
+            results[f"steps_to_{part}"], before, cpu = {"steps": number, **timing}, now, used
+    return results
 
 
-def _wake(folder: Path, runs: Iterable[str]) -> float:
-    """Store runs whose replica has ended, and that go on at the moment that is returned."""
+def _store_orphaned_runs(folder: Path, runs: Iterable[str]) -> float:
+    """Store runs whose replica has stopped. Return the time at which they resume."""
     for run in runs:
         data = begun(payload={"run": run, "steps": 1}, secret="s", name=run)
         _store(folder, f"{JOURNALS}{run}/{0:08d}", Entry(BEGUN, time.time(), data).dumps())
@@ -152,13 +152,13 @@ def _entries(folder: Path, run: str) -> list[Entry]:
 
 
 def _lateness(folder: Path, run: str) -> float:
-    """Return how long after its first wait a run went on."""
+    """Return how late a run resumed after its first wait."""
     entries = _entries(folder, run)
     first, second, *_ = (number for number, entry in enumerate(entries) if entry.kind == CALLED)
-    found = Execution(run, entries[0])
+    execution = Execution(run, entries[0])
     for entry in entries[first:second]:
-        found.apply(entry)
-    return entries[second].at - found.next_at
+        execution.apply(entry)
+    return entries[second].at - execution.next_at
 
 
 def _store(folder: Path, key: str, body: bytes = b"") -> None:
@@ -169,7 +169,7 @@ def _store(folder: Path, key: str, body: bytes = b"") -> None:
 
 
 if __name__ == "__main__":
-    given = options(
+    args = options(
         __doc__,
         parts := ["steps", "on-time", "at-once", "away", "faults"],
         soak_seconds=(float(os.environ.get("SOAK_SECONDS", "60")), "how long faults are caused"),
@@ -181,14 +181,14 @@ if __name__ == "__main__":
         steps=(2000, "steps of one run"),
     )
     measures = {
-        "steps": lambda: steps(given.steps),
-        "on-time": lambda: on_time(given.waiting, 100),
-        "at-once": lambda: at_once(given.at_once),
-        "away": lambda: away(given.away_seconds),
-        "faults": lambda: faults(given.soak_seconds, given.pause, given.runs),
+        "steps": lambda: measure_steps(args.steps),
+        "on-time": lambda: measure_timer_accuracy(args.waiting, 100),
+        "at-once": lambda: measure_contention(args.at_once),
+        "away": lambda: measure_outage_recovery(args.away_seconds),
+        "faults": lambda: measure_faults(args.soak_seconds, args.pause, args.runs),
     }
     publish(
         "durable",
-        {key: value for part in given.only or parts for key, value in measures[part]().items()},
-        AIMS,
+        {key: value for part in args.only or parts for key, value in measures[part]().items()},
+        TARGETS,
     )

@@ -1,7 +1,7 @@
-"""`make bench-engine`: updates of stacks by the embedded engine against a real API server.
+"""`make bench-engine`: stack updates by the built-in engine against a real API server.
 
-A stack is what a function has: a component with a ConfigMap, a Knative Service and a Trigger. The figures are
-of a machine that runs the API server and its etcd too; their CPU time is given beside ours.
+Each stack resembles a function's: a component with a ConfigMap, a Knative Service and a Trigger. The API
+server and etcd run on the same machine, and their CPU time is reported separately.
 """
 
 import argparse
@@ -30,7 +30,7 @@ from engine.kubernetes import KubernetesProviders
 from engine.protocol import StackEngine
 from service.__main__ import settle_memory
 
-AIMS = {
+TARGETS = {
     "stacks_per_second_16": ">= 70",
     "create_ms": "p50 <= 25",
     "noop_ms": "p50 <= 6",
@@ -42,12 +42,12 @@ RESOURCES_PER_STACK = 4
 """What the program declares: the component and three objects. The stack and the provider are not counted."""
 
 
-def function(namespace: str, name: str, value: int) -> None:
+def declare_function(namespace: str, name: str, value: int) -> None:
     """Declare a component with a ConfigMap, a Knative Service and a Trigger, each after the one before."""
     parent = pulumi.ComponentResource("bench:index:Function", name)
     metadata = {"name": name, "namespace": namespace, "labels": {"bench": "engine"}}
     child = pulumi.ResourceOptions(parent=parent)
-    made = ConfigMap(f"{name}-config", metadata=metadata, data={"value": str(value)}, opts=child)
+    previous = ConfigMap(f"{name}-config", metadata=metadata, data={"value": str(value)}, opts=child)
     container = {
         "image": f"registry.example/parsers:{name}",
         "env": [{"name": "VALUE", "value": str(value)}],
@@ -62,38 +62,38 @@ def function(namespace: str, name: str, value: int) -> None:
         ("serving.knative.dev/v1", "Service", {"template": {"spec": {"containers": [container]}}}),
         ("eventing.knative.dev/v1", "Trigger", trigger),
     ):
-        after = pulumi.ResourceOptions(parent=parent, depends_on=[made])
-        made = CustomResource(f"{name}-{kind.lower()}", version, kind, spec, metadata, opts=after)
+        after = pulumi.ResourceOptions(parent=parent, depends_on=[previous])
+        previous = CustomResource(f"{name}-{kind.lower()}", version, kind, spec, metadata, opts=after)
     parent.register_outputs({"name": name})
     pulumi.export("name", name)
 
 
-def configmaps(namespace: str, count: int) -> None:
-    """Declare so many independent ConfigMaps."""
+def declare_configmaps(namespace: str, count: int) -> None:
+    """Declare `count` independent ConfigMaps."""
     for number in range(count):
         name = f"big-{number}"
         ConfigMap(name, metadata={"name": name, "namespace": namespace}, data={"number": str(number)})
 
 
 @dataclass
-class Spent:
-    """What a piece of work took: seconds on the clock, and CPU seconds by process."""
+class Usage:
+    """Wall-clock seconds, and CPU seconds by process."""
 
     wall: float = 0.0
     cpu: dict[str, float] = field(default_factory=dict)
 
     def per(self, count: int) -> dict[str, float]:
-        """CPU milliseconds by process, for each of so many."""
+        """Return CPU milliseconds by process, divided by `count`."""
         return {name: round(seconds / count * 1000, 2) for name, seconds in self.cpu.items()}
 
 
 @contextlib.contextmanager
-def spending() -> Iterator[Spent]:
-    """Measure the work inside."""
-    spent, before, began = Spent(), cpu_of_processes(), time.perf_counter()
-    yield spent
-    spent.wall = time.perf_counter() - began
-    spent.cpu = {name: seconds - before.get(name, 0.0) for name, seconds in cpu_of_processes().items()}
+def measure_usage() -> Iterator[Usage]:
+    """Measure the enclosed block."""
+    usage, before, began = Usage(), cpu_of_processes(), time.perf_counter()
+    yield usage
+    usage.wall = time.perf_counter() - began
+    usage.cpu = {name: seconds - before.get(name, 0.0) for name, seconds in cpu_of_processes().items()}
 
 
 class Bench:
@@ -111,7 +111,7 @@ class Bench:
 
     def up(self, name: str, value: int = 1) -> float:
         """Update one stack and return the seconds that it took."""
-        program = partial(function, self._namespace, name, value)
+        program = partial(declare_function, self._namespace, name, value)
         return timed(self._engine.up, StackRef("bench", name), program, config=self._config)
 
     def destroy(self, name: str) -> float:
@@ -119,16 +119,20 @@ class Bench:
         return timed(self._engine.destroy, StackRef("bench", name), config=self._config)
 
     def all(self, one_at_a_time: int, at_once: int) -> dict[str, Any]:
-        """Measure so many stacks one at a time and at once, and a big one."""
+        """Measure sequential stacks, concurrent stacks and one large stack."""
         self.up("warm-up")
         self.destroy("warm-up")
-        settle_memory()  # as the service does, which is where the engine runs
-        return self.one_by_one(one_at_a_time) | self.at_once(at_once, clients=16) | self.big(500)
+        settle_memory()  # like the control plane, where the engine runs
+        return (
+            self.measure_sequential(one_at_a_time)
+            | self.measure_concurrent(at_once, clients=16)
+            | self.measure_large_stack(500)
+        )
 
-    def one_by_one(self, count: int) -> dict[str, Any]:
-        """Create, leave alone, change and destroy stacks, one at a time."""
+    def measure_sequential(self, count: int) -> dict[str, Any]:
+        """Run create, no-op, change and destroy on stacks, one at a time."""
         names = self._names(count)
-        with spending() as created:
+        with measure_usage() as created:
             create = [self.up(name) for name in names]
         noop = [self.up(name) for name in names]
         change = [self.up(name, value=2) for name in names]
@@ -143,20 +147,20 @@ class Bench:
             "cpu_ms_per_resource": round(cpu["engine"] / RESOURCES_PER_STACK, 2),
         }
 
-    def at_once(self, count: int, clients: int) -> dict[str, Any]:
-        """Create stacks with so many at work at the same time, and take them away again."""
+    def measure_concurrent(self, count: int, clients: int) -> dict[str, Any]:
+        """Create stacks with `clients` concurrent updates, then destroy them."""
         names = self._names(count)
         with ThreadPoolExecutor(clients) as pool:
-            with spending() as spent:
+            with measure_usage() as usage:
                 list(pool.map(self.up, names))
             list(pool.map(self.destroy, names))
-        rate = round(count / spent.wall, 1)
-        return {f"stacks_per_second_{clients}": rate, f"create_cpu_ms_{clients}": spent.per(count)}
+        rate = round(count / usage.wall, 1)
+        return {f"stacks_per_second_{clients}": rate, f"create_cpu_ms_{clients}": usage.per(count)}
 
-    def big(self, size: int) -> dict[str, Any]:
-        """Create, leave alone and destroy one stack of many resources."""
-        stack, program = StackRef("bench", "big"), partial(configmaps, self._namespace, size)
-        with spending() as created:
+    def measure_large_stack(self, size: int) -> dict[str, Any]:
+        """Run create, no-op and destroy on one stack with many resources."""
+        stack, program = StackRef("bench", "big"), partial(declare_configmaps, self._namespace, size)
+        with measure_usage() as created:
             self._engine.up(stack, program, config=self._config)
         noop = timed(self._engine.up, stack, program, config=self._config)
         destroyed = timed(self._engine.destroy, stack, config=self._config)
@@ -172,10 +176,12 @@ class Bench:
         return [f"stack-{next(self._numbers)}" for _ in range(count)]
 
 
-def among_many(target: Cluster, providers: KubernetesProviders, stacks: int, count: int) -> dict[str, Any]:
-    """Compare updates in a backend of one stack with updates in one of many, taking turns.
+def measure_many_stacks(
+    target: Cluster, providers: KubernetesProviders, stacks: int, count: int
+) -> dict[str, Any]:
+    """Compare alternating updates in a backend with one stack and in one with many.
 
-    The many are copies of one stack's state under other names: an update has no reason to read them.
+    The many stacks are renamed copies of one state. An update has no reason to read them.
     """
     with tempfile.TemporaryDirectory() as alone, tempfile.TemporaryDirectory() as crowded:
         few, many = (
@@ -188,10 +194,10 @@ def among_many(target: Cluster, providers: KubernetesProviders, stacks: int, cou
         state = (states / "crowded.json").read_bytes()
         for number in range(stacks):
             (states / f"copy-{number}.json").write_bytes(state)
-        turns = [(few.up("alone", turn), many.up("crowded", turn)) for turn in range(2, count + 2)]
+        samples = [(few.up("alone", value), many.up("crowded", value)) for value in range(2, count + 2)]
         few.destroy("alone")
         many.destroy("crowded")
-    alone_s, crowded_s = zip(*turns, strict=True)
+    alone_s, crowded_s = zip(*samples, strict=True)
     return {
         "change_ms_1_stack": percentiles(alone_s),
         f"change_ms_{stacks}_stacks": percentiles(crowded_s),
@@ -199,19 +205,19 @@ def among_many(target: Cluster, providers: KubernetesProviders, stacks: int, cou
     }
 
 
-def embedded(target: Cluster, arguments: argparse.Namespace) -> dict[str, Any]:
+def measure_embedded(target: Cluster, arguments: argparse.Namespace) -> dict[str, Any]:
     """Measure the engine in this process."""
     providers = KubernetesProviders()
     with tempfile.TemporaryDirectory() as folder:
         bench = Bench(Engine(FileBackend(folder), {"kubernetes": providers}), target)
         results = bench.all(arguments.count, arguments.count * 4)
-    results |= among_many(target, providers, arguments.stacks, arguments.count)
+    results |= measure_many_stacks(target, providers, arguments.stacks, arguments.count)
     providers.close()
     return results
 
 
-def automation_api(target: Cluster, arguments: argparse.Namespace) -> dict[str, Any] | None:
-    """Measure Pulumi's own engine by the same programs; None where there is no `pulumi` on the PATH."""
+def measure_automation_api(target: Cluster, arguments: argparse.Namespace) -> dict[str, Any] | None:
+    """Measure Pulumi's engine with the same programs. Return None if `pulumi` is not on the PATH."""
     if shutil.which("pulumi") is None:
         return None
     with tempfile.TemporaryDirectory() as folder:
@@ -223,32 +229,34 @@ def automation_api(target: Cluster, arguments: argparse.Namespace) -> dict[str, 
 
 
 def measure(arguments: argparse.Namespace) -> dict[str, Any]:
-    """Measure everything on a namespace of its own, which is gone afterwards."""
+    """Run all measurements in a temporary namespace."""
     with cluster() as target:
-        results = embedded(target, arguments)
-        pulumis = automation_api(target, arguments) or {}
-    beside = {key: times(results[key], value, rate="per_second" in key) for key, value in pulumis.items()}
+        results = measure_embedded(target, arguments)
+        pulumi_results = measure_automation_api(target, arguments) or {}
+    speedups = {
+        key: speedup(results[key], value, rate="per_second" in key) for key, value in pulumi_results.items()
+    }
     return (
         results
-        | {f"{key}, automation-api": value for key, value in pulumis.items()}
-        | ({"times as good as automation-api": beside} if beside else {})
+        | {f"{key}, automation-api": value for key, value in pulumi_results.items()}
+        | ({"times as good as automation-api": speedups} if speedups else {})
     )
 
 
-def times(ours: Any, theirs: Any, *, rate: bool) -> float:
-    """Return how many times as good the engine is: medians, sums of CPU times, or rates."""
-    one, other = (
+def speedup(ours: Any, theirs: Any, *, rate: bool) -> float:
+    """Return the built-in engine's speedup, from medians, total CPU times or rates."""
+    our_value, their_value = (
         value.get("p50", sum(value.values())) if isinstance(value, dict) else value
         for value in (ours, theirs)
     )
-    return round(float(one / other if rate else other / one), 1)
+    return round(float(our_value / their_value if rate else their_value / our_value), 1)
 
 
 if __name__ == "__main__":
-    given = options(
+    args = options(
         __doc__,
         count=(100, "stacks created one at a time"),
         stacks=(10_000, "stacks in one backend"),
         cli_count=(4, "stacks through the Automation API"),
     )
-    publish("engine", measure(given), AIMS)
+    publish("engine", measure(args), TARGETS)

@@ -1,7 +1,7 @@
-"""`make bench-events`: what the console's first page and functions at rest cost, and killed replicas.
+"""`make bench-events`: the cost of the console's first page, idle functions and killed replicas.
 
-All is measured on the local platform. Times are those of a sender beside the service on the same cores, and
-worse where these are busy. `--only scale` takes twenty minutes, and is left out otherwise.
+Everything runs on the local platform. The client shares its cores with the control plane, so times are worse
+on a busy machine. `--only scale` takes twenty minutes and is skipped by default.
 """
 
 import asyncio
@@ -14,28 +14,28 @@ from typing import Final
 from benchmarks.kills import kills
 from benchmarks.main import THIRD_PARTY, Bench, with_platform
 from benchmarks.measure import Measured, options, percentiles, publish
-from benchmarks.scale import AIMS as SCALE_AIMS
+from benchmarks.scale import TARGETS as SCALE_AIMS
 from benchmarks.scale import scale, states_in_bucket
 
-AIMS: Final = {"console_page_ms": "p50 <= 100 with 1,000 functions", "kills_locks_left": "0", **SCALE_AIMS}
-HELD: Final = ("--max-builds=0",)
+TARGETS: Final = {"console_page_ms": "p50 <= 100 with 1,000 functions", "kills_locks_left": "0", **SCALE_AIMS}
+NO_BUILDS: Final = ("--max-builds=0",)
 """The platform starts no builds."""
-_KNOWN: Final = 10
-"""Functions that are made by events. The others are copies."""
+_SEED_FUNCTIONS: Final = 10
+"""The number of functions that are created by events. The others are copies."""
 _TEMPLATE: Final = "warm-0"
 
 
 def copy_functions(data: Path, numbers: range) -> None:
-    """Make functions by copying the state, history and backups of one, with its name replaced.
+    """Create functions by copying the state, history and backups of one under new names.
 
-    Their Jobs are not there, as those of functions that were built longer ago than Kubernetes keeps Jobs.
+    They have no Jobs, like functions whose build Jobs Kubernetes has already deleted.
     """
     root = data / "state" / ".pulumi"
     originals = [path for path in root.rglob(f"*fn-{THIRD_PARTY}-{_TEMPLATE}*") if path.is_file()]
     newest = max(path.name for path in originals if path.name.endswith(".history.json"))
-    kept = [path for path in originals if "history" not in path.parts and "backups" not in path.parts]
-    kept += [path for path in originals if path.name.startswith(newest.removesuffix(".history.json"))]
-    texts = {path: path.read_text() for path in kept}
+    templates = [path for path in originals if "history" not in path.parts and "backups" not in path.parts]
+    templates += [path for path in originals if path.name.startswith(newest.removesuffix(".history.json"))]
+    texts = {path: path.read_text() for path in templates}
     for number in numbers:
         for path, text in texts.items():
             copy = Path(str(path).replace(_TEMPLATE, f"copy-{number}"))
@@ -43,38 +43,38 @@ def copy_functions(data: Path, numbers: range) -> None:
             copy.write_text(text.replace(_TEMPLATE, f"copy-{number}"))
 
 
-async def pages(count: int, functions: int, bench: Bench) -> Measured:
-    """Measure the console's first page where so many functions exist."""
-    await bench.replies([f"warm-{number}" for number in range(_KNOWN)], clients=2)
-    await asyncio.to_thread(copy_functions, Path(bench.addresses.data), range(_KNOWN, functions))
+async def measure_console_page(count: int, functions: int, bench: Bench) -> Measured:
+    """Measure the console's first page with the given number of functions."""
+    await bench.replies([f"warm-{number}" for number in range(_SEED_FUNCTIONS)], clients=2)
+    await asyncio.to_thread(copy_functions, Path(bench.addresses.data), range(_SEED_FUNCTIONS, functions))
     await bench.get("/console")  # the first one reads the templates
     seconds, before = [], bench.cpu()
     for number in range(count):
-        # Each in other capitals, which say nothing: what is asked twice within a second is read once.
+        # Vary the letter case, which the search ignores, because identical queries are cached for a second.
         text = f"{THIRD_PARTY}/copy-"
-        asked = "".join(each.upper() if number >> at & 1 else each for at, each in enumerate(text))
+        query = "".join(char.upper() if number >> index & 1 else char for index, char in enumerate(text))
         began = time.perf_counter()
-        assert "copy-10" in await bench.get(f"/console?q={asked}")
+        assert "copy-10" in await bench.get(f"/console?q={query}")
         seconds.append(time.perf_counter() - began)
-    spent = round((bench.cpu() - before) / count * 1000, 3)
-    return {"console_page_ms": percentiles(seconds), "console_page_cpu_ms": spent}
+    cpu_ms = round((bench.cpu() - before) / count * 1000, 3)
+    return {"console_page_ms": percentiles(seconds), "console_page_cpu_ms": cpu_ms}
 
 
 if __name__ == "__main__":
-    given = options(
+    args = options(
         __doc__,
         ["console", "kills", "scale"],
         count=(200, "pages to ask for"),
         scale=([100, 1000, 10_000], "functions that idle"),
         soak_seconds=(float(os.environ.get("SOAK_SECONDS", "60")), "how long replicas are killed"),
     )
-    results, parts = Measured(), given.only or ["console", "kills"]
+    results, parts = Measured(), args.only or ["console", "kills"]
     if "console" in parts:
-        results |= asyncio.run(with_platform(HELD, partial(pages, given.count, 1000)))
+        results |= asyncio.run(with_platform(NO_BUILDS, partial(measure_console_page, args.count, 1000)))
     if "scale" in parts:
-        results |= asyncio.run(scale(given.scale))
+        results |= asyncio.run(scale(args.scale))
     if "kills" in parts:
-        results |= asyncio.run(with_platform((), kills(given.soak_seconds)))
-        found = asyncio.run(with_platform((), kills(given.soak_seconds), *states_in_bucket()))
-        results |= {f"{name}_with_bucket": value for name, value in found.items()}
-    publish("events", results, AIMS)
+        results |= asyncio.run(with_platform((), kills(args.soak_seconds)))
+        bucket_results = asyncio.run(with_platform((), kills(args.soak_seconds), *states_in_bucket()))
+        results |= {f"{name}_with_bucket": value for name, value in bucket_results.items()}
+    publish("events", results, TARGETS)

@@ -1,7 +1,7 @@
-"""Random updates, deletions, batches, approvals and repetitions from many clients, while replicas are killed.
+"""Random updates, deletions, batches, approvals and duplicates while replicas are killed.
 
-In the end every function has to be as the latest event said, no event may have had two effects, and no stack
-may be locked. One more replica takes part and is never killed.
+At the end, every function must match its latest event, no event may have been applied twice, and no stack may
+be locked. One additional replica is never killed.
 """
 
 import asyncio
@@ -24,72 +24,74 @@ from local.deploy import THIRD_PARTY as BUILDER
 from local.processes import Session
 
 FUNCTIONS: Final = 16
-_MORTAL: Final = "mortal-"
-"""Beginning of the names of the functions that are also deleted: every fourth one."""
+_DELETABLE_PREFIX: Final = "mortal-"
+"""The name prefix of the functions that are also deleted: every fourth one."""
 CLIENTS: Final = 30
 REPLICAS: Final = 3
 _ALIVE_SECONDS: Final = (3.0, 12.0)
-"""How long a replica lives: at least, at most."""
+"""The minimum and maximum lifetime of a replica."""
 _BATCHES: Final = (1, 1, 1, 3, 20)
-_SENT_AGAIN: Final = frozenset((408, 409, 412, 429, 500, 502, 503, 504))
-_ANSWER_SECONDS: Final = 60
-_LAST_SECONDS: Final = 300
-"""Time for the last answers, after which a stack counts as locked for good."""
+_RETRYABLE_STATUSES: Final = frozenset((408, 409, 412, 429, 500, 502, 503, 504))
+_RESPONSE_TIMEOUT_SECONDS: Final = 60
+_DRAIN_SECONDS: Final = 300
+"""How long to wait for the last responses before a stack counts as permanently locked."""
 
 Event = dict[str, Any]
 
 
 @dataclass
-class Story:
-    """What was sent and what was answered."""
+class History:
+    """The events that were sent, and their responses."""
 
     latest: dict[str, tuple[datetime.datetime, str]] = field(default_factory=dict)
     """Time and value of the latest event of each function. The value is empty for a deletion."""
     revisions: dict[tuple[str, int], set[str]] = field(default_factory=lambda: defaultdict(set))
-    """Which events are said to have made a revision."""
+    """The events that were reported to have created each revision."""
     answers: Counter[str] = field(default_factory=Counter)
 
-    def sent(self, event: Event) -> None:
-        """Note what an event wants."""
+    def record_sent(self, event: Event) -> None:
+        """Record the state that an event requests."""
         function, at = _name(event), datetime.datetime.fromisoformat(event["time"])
         value = event["id"] if "spec" in event["data"] else ""
         self.latest[function] = max(self.latest.get(function, (at, value)), (at, value))
 
-    def answered(self, event: Event, answer: dict[str, Any]) -> None:
-        """Note what an event has come to."""
-        self.answers[str(answer["status"])] += 1
-        if "revision" in answer and not _name(event).startswith(_MORTAL):  # they begin anew at 1
-            self.revisions[_name(event), answer["revision"]].add(event["id"])
+    def record_response(self, event: Event, response: dict[str, Any]) -> None:
+        """Record the result of an event."""
+        self.answers[str(response["status"])] += 1
+        if "revision" in response and not _name(event).startswith(
+            _DELETABLE_PREFIX
+        ):  # their revisions restart at 1
+            self.revisions[_name(event), response["revision"]].add(event["id"])
 
     def faults(self, functions: dict[str, dict[str, Any]]) -> list[str]:
         """Return the differences between the functions' final states and the expected ones."""
-        found = [
+        mismatches = [
             f"{name}: {_value(functions[name])!r} and not {value!r} of {at}"
             for name, (at, value) in self.latest.items()
             if _value(functions[name]) != value
         ]
         shared = [f"{key}: made by {ids}" for key, ids in self.revisions.items() if len(ids) > 1]
-        return found + shared
+        return mismatches + shared
 
 
 class Replicas:
-    """Services over one state; all but the first are killed and begin anew."""
+    """Replicas that share one state. All except the first are killed and restarted."""
 
     def __init__(self, session: Session, addresses: Addresses) -> None:
         self._session = session
         self.kills = 0
         self._urls = {"service": addresses.service}
 
-    def any(self, chance: random.Random) -> str:
+    def any(self, rng: random.Random) -> str:
         """Return the address of one of them."""
-        return chance.choice(list(self._urls.values()))
+        return rng.choice(list(self._urls.values()))
 
-    async def live(self, name: str, goes_on: Callable[[], bool]) -> None:
+    async def restart_repeatedly(self, name: str, should_continue: Callable[[], bool]) -> None:
         """Start a replica and kill it, again and again."""
-        chance = random.Random(name)
-        while goes_on():
+        rng = random.Random(name)
+        while should_continue():
             self._urls[name] = (await self._session.start_replica(name)).service
-            await asyncio.sleep(chance.uniform(*_ALIVE_SECONDS))
+            await asyncio.sleep(rng.uniform(*_ALIVE_SECONDS))
             os.kill(self._session.pids[name], signal.SIGKILL)
             self.kills += 1
             del self._urls[name]
@@ -98,70 +100,68 @@ class Replicas:
 
 @dataclass
 class Sender:
-    """Sends events about any of the functions, each until it is answered for good."""
+    """Sends events for random functions, and retries each until its response is final."""
 
     number: int
     http: aiohttp.ClientSession
     replicas: Replicas
-    story: Story
+    story: History
     image: dict[str, str]
     names: list[str]
 
-    async def send(self, goes_on: Callable[[], bool]) -> None:
-        """Go on for as long as that is said."""
-        chance, numbers = random.Random(self.number), itertools.count()
-        while goes_on():
+    async def send(self, should_continue: Callable[[], bool]) -> None:
+        """Send events while `should_continue` returns True."""
+        rng, numbers = random.Random(self.number), itertools.count()
+        while should_continue():
             events = [
-                self._command(f"{self.number}-{next(numbers)}", chance.choice(self.names), chance)
-                for _ in range(chance.choice(_BATCHES))
+                self._command(f"{self.number}-{next(numbers)}", rng.choice(self.names), rng)
+                for _ in range(rng.choice(_BATCHES))
             ]
             for event in events:
-                self.story.sent(event)
-            way = self._approve if len(events) == 1 and chance.random() < 0.3 else self._deliver
-            for copies in chance.choice(((1,), (1,), (1, 1), (3,))):
-                await asyncio.gather(*(way(events, chance) for _ in range(copies)))
+                self.story.record_sent(event)
+            deliver = self._approve if len(events) == 1 and rng.random() < 0.3 else self._deliver
+            for copies in rng.choice(((1,), (1,), (1, 1), (3,))):
+                await asyncio.gather(*(deliver(events, rng) for _ in range(copies)))
 
     async def update_all(self, id: str) -> None:
-        """Update every function, which makes those that are not there, and which a lock prevents."""
+        """Update every function, creating missing ones. A leftover lock blocks this."""
         for name in self.names:
             event = _update(f"{id}-{name}", name, self.image)
-            self.story.sent(event)
+            self.story.record_sent(event)
             await self._deliver([event], random.Random(name))
 
-    def _command(self, id: str, name: str, chance: random.Random) -> Event:
-        if not name.startswith(_MORTAL):
+    def _command(self, id: str, name: str, rng: random.Random) -> Event:
+        if not name.startswith(_DELETABLE_PREFIX):
             return _update(id, name)
-        return (
-            _event(id, name, "service.delete", {}) if chance.random() < 0.3 else _update(id, name, self.image)
-        )
+        return _event(id, name, "service.delete", {}) if rng.random() < 0.3 else _update(id, name, self.image)
 
-    async def _deliver(self, events: list[Event], chance: random.Random) -> None:
-        """Send events, one by itself or several as a batch, until none has to be sent again."""
+    async def _deliver(self, events: list[Event], rng: random.Random) -> None:
+        """Send a single event or a batch, and retry until it succeeds."""
         single = len(events) == 1
         kind = "application/cloudevents+json" if single else "application/cloudevents-batch+json"
         while True:
-            status, body = await self._post(events[0] if single else events, kind, chance)
+            status, body = await self._post(events[0] if single else events, kind, rng)
             if status == 200:
-                for event, answer in zip(events, [body] if single else body["results"], strict=True):
-                    self.story.answered(event, answer)
+                for event, result in zip(events, [body] if single else body["results"], strict=True):
+                    self.story.record_response(event, result)
                 return
 
-    async def _approve(self, events: list[Event], chance: random.Random) -> None:
-        """Have an event planned, and approve the plan; where the function has changed meanwhile, anew."""
+    async def _approve(self, events: list[Event], rng: random.Random) -> None:
+        """Plan an event and approve the plan. Start again if the function changed meanwhile."""
         (event,) = events
         kind = "application/cloudevents+json"
         while True:
-            status, plan = await self._post({**event, "dryrun": True}, kind, chance)
+            status, plan = await self._post({**event, "dryrun": True}, kind, rng)
             if status != 200:
                 continue
-            status, answer = await self._post({**event, "planid": plan["plan_id"]}, kind, chance)
+            status, response = await self._post({**event, "planid": plan["plan_id"]}, kind, rng)
             if status == 200:
-                self.story.answered(event, answer)
+                self.story.record_response(event, response)
                 return
 
-    async def _post(self, content: Any, kind: str, chance: random.Random) -> tuple[int, Any]:
-        """Return status and body; 0 for no answer. Raises RuntimeError for a refusal for good."""
-        url = self.replicas.any(chance)
+    async def _post(self, content: Any, kind: str, rng: random.Random) -> tuple[int, Any]:
+        """Return status and body; 0 means no response. Raise RuntimeError on a permanent error."""
+        url = self.replicas.any(rng)
         try:
             async with self.http.post(url, json=content, headers={"Content-Type": kind}) as response:
                 body = await response.json()
@@ -171,9 +171,9 @@ class Sender:
             return 0, None
         if response.status != 200:
             self.story.answers[str(response.status)] += 1
-            if response.status not in _SENT_AGAIN:
+            if response.status not in _RETRYABLE_STATUSES:
                 raise RuntimeError(f"answered {response.status}: {body}")
-            await asyncio.sleep(chance.uniform(0.05, 0.3))
+            await asyncio.sleep(rng.uniform(0.05, 0.3))
         return response.status, body
 
 
@@ -190,7 +190,7 @@ def _event(id: str, function: str, command: str, data: dict[str, Any]) -> Event:
 
 
 def _update(id: str, function: str, image: dict[str, str] | None = None) -> Event:
-    """Return an event that sets the function's value to its id, and with an image also makes the function."""
+    """Return an event that sets VALUE to its ID. With an image, it also creates the function."""
     source = {"source": {"type": "image", "image": image}} if image else {}
     return _event(id, function, "service.update", {"spec": {"env": {"VALUE": id}, **source}})
 
@@ -213,25 +213,26 @@ def _locks(addresses: Addresses) -> list[str]:
 
 
 def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
-    """Do that for so long. Raises RuntimeError if anything was lost, doubled or out of order."""
+    """Return the soak test. It raises RuntimeError if an event is lost, duplicated or reordered."""
 
     async def measure(bench: Bench) -> dict[str, Any]:
-        image, addresses = await _image(bench), bench.addresses
-        replicas, story = Replicas(bench.session, addresses), Story()
-        names = [f"{'lasting-' if number % 4 else _MORTAL}{number}" for number in range(FUNCTIONS)]
-        timeout = aiohttp.ClientTimeout(total=_ANSWER_SECONDS)
-        async with aiohttp.ClientSession(timeout=timeout) as own:
-            senders = [Sender(number, own, replicas, story, image, names) for number in range(CLIENTS)]
+        image, addresses = await _build_image(bench), bench.addresses
+        replicas, history = Replicas(bench.session, addresses), History()
+        names = [f"{'lasting-' if number % 4 else _DELETABLE_PREFIX}{number}" for number in range(FUNCTIONS)]
+        timeout = aiohttp.ClientTimeout(total=_RESPONSE_TIMEOUT_SECONDS)
+        async with aiohttp.ClientSession(timeout=timeout) as http:
+            senders = [Sender(number, http, replicas, history, image, names) for number in range(CLIENTS)]
             await senders[0].update_all("first")
             began = time.monotonic()
             try:
-                async with asyncio.timeout(seconds + _LAST_SECONDS):
-                    await _trouble(seconds, replicas, senders)
+                async with asyncio.timeout(seconds + _DRAIN_SECONDS):
+                    await _send_while_killing(seconds, replicas, senders)
                     last = time.monotonic() - began - seconds
-                    found = {name: await bench.get(f"/functions/{THIRD_PARTY}/{name}") for name in names}
-                    faults = story.faults(found)
+                    functions = {name: await bench.get(f"/functions/{THIRD_PARTY}/{name}") for name in names}
+                    faults = history.faults(functions)
                     await senders[0].update_all("last")
-                    while locks := _locks(addresses):  # also of what the service does by itself
+                    # including locks of the control plane's background work
+                    while locks := _locks(addresses):
                         await asyncio.sleep(0.1)
             except TimeoutError:
                 raise RuntimeError(f"events wait, and these locks stay: {_locks(addresses)}") from None
@@ -242,27 +243,27 @@ def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
             "kills": replicas.kills,
             "kills_last_answer_s": round(last),
             "kills_locks_left": len(locks),
-            "kills_answers": dict(sorted(story.answers.items())),
+            "kills_answers": dict(sorted(history.answers.items())),
         }
 
     return measure
 
 
-async def _trouble(seconds: float, replicas: Replicas, senders: list[Sender]) -> None:
+async def _send_while_killing(seconds: float, replicas: Replicas, senders: list[Sender]) -> None:
     """Have all senders send while replicas are killed."""
     began = time.monotonic()
 
-    def goes_on() -> bool:
+    def should_continue() -> bool:
         return time.monotonic() < began + seconds
 
     async with asyncio.TaskGroup() as group:
         for number in range(REPLICAS):
-            group.create_task(replicas.live(f"killed-{number}", goes_on))
+            group.create_task(replicas.restart_repeatedly(f"killed-{number}", should_continue))
         for sender in senders:
-            group.create_task(sender.send(goes_on))
+            group.create_task(sender.send(should_continue))
 
 
-async def _image(bench: Bench) -> dict[str, str]:
+async def _build_image(bench: Bench) -> dict[str, str]:
     """Build a function, and return its image as the source of others."""
     async with bench.example() as (deployment, _):
         built = await bench.get(f"/functions/{BUILDER}/{deployment.example.parser_id}")

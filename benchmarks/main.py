@@ -1,8 +1,8 @@
-"""`make bench`: the main path on the local platform, as a user's events see it.
+"""`make bench`: the main event path on the local platform.
 
-Builds are held back by the node (`--max-builds=0`) while replies are measured, so that a reply's figure is
-that of the service, the engine, the API server and the storage, and not of pip on the same two cores. Cold
-and warm starts are measured on a function that the real path built.
+Builds are disabled (`--max-builds=0`) while replies are measured, so that the figures cover the control
+plane, the engine, the API server and the storage, and not pip on the same two cores. Cold and warm starts are
+measured on a function that was built normally.
 """
 
 import asyncio
@@ -33,9 +33,9 @@ from local.processes import SERVICE, Session
 
 THIRD_PARTY = "bench"
 PARSER_BYTES = 20_000
-REMEMBERED = 33
-"""Events after which a function's record grows no more, see automation/functions/replies.py."""
-AIMS = {
+RETAINED_EVENTS = 33
+"""The number of events after which a function's record stops growing."""
+TARGETS = {
     "reply_ms": "p50 <= 50, p99 <= 150",
     "cold_start_ms": "<= 400",
     "warm_overhead_ms": "<= 3",
@@ -57,17 +57,17 @@ class Bench:
         return cpu_seconds(self.session.pids[process])
 
     async def get(self, path: str, service: str = "") -> Any:
-        """Return the JSON or the text that the service, or another replica, answers with."""
-        async with self.http.get((service or self.addresses.service) + path, headers=self._token) as answer:
-            answer.raise_for_status()
-            return await (answer.json() if answer.content_type == "application/json" else answer.text())
+        """Send a GET request to the control plane or another replica. Return JSON or text."""
+        async with self.http.get((service or self.addresses.service) + path, headers=self._token) as response:
+            response.raise_for_status()
+            return await (response.json() if response.content_type == "application/json" else response.text())
 
     async def send(self, event_type: str, data: object, headers: Mapping[str, str] | None = None) -> Any:
         """Post an event to the service, with the token or else with these headers; return the reply."""
         headers = {**(self._token if headers is None else headers), **_attributes(event_type)}
-        async with self.http.post(self.addresses.service, json=data, headers=headers) as answer:
-            answer.raise_for_status()
-            return await answer.json()
+        async with self.http.post(self.addresses.service, json=data, headers=headers) as response:
+            response.raise_for_status()
+            return await response.json()
 
     @asynccontextmanager
     async def example(self) -> AsyncIterator[tuple[Deployment, Client]]:
@@ -78,9 +78,9 @@ class Bench:
             yield deployment, client
 
     async def replies(self, parser_ids: list[str], clients: int) -> list[float]:
-        """Seconds to each reply, with so many clients at once.
+        """Return the seconds to each reply, with `clients` concurrent clients.
 
-        New code for every parser is stored before, outside the clock; so each id may be given only once.
+        New code for every function is uploaded before timing starts, so each ID may appear only once.
         """
         for parser_id in parser_ids:
             filler = "".join(self._random.choices(string.ascii_letters, k=PARSER_BYTES - 60))
@@ -127,7 +127,7 @@ async def with_platform(
     settings: Mapping[str, str] = UNLIMITED,
     ports: Ports = Ports(),  # noqa: B008 - frozen
 ) -> dict[str, Any]:
-    """Run the work against a platform of its own and stop it whatever happens."""
+    """Run `work` against a new platform, and always stop the platform afterwards."""
     with tempfile.TemporaryDirectory() as folder:
         session = Session(
             data=Path(folder) / "data",
@@ -138,7 +138,7 @@ async def with_platform(
         )
         try:
             addresses = await session.start()
-            # Bringing the environment up loaded the SDKs here; collecting them is not the service's time.
+            # Starting the environment loaded the SDKs. Keep their garbage collection out of the measurements.
             gc.collect()
             gc.freeze()
             async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=64)) as http:
@@ -147,20 +147,20 @@ async def with_platform(
             await session.stop()
 
 
-async def replies(count: int, functions: int, bench: Bench) -> Measured:
+async def measure_replies(count: int, functions: int, bench: Bench) -> Measured:
     """Measure replies with 1 and 16 clients, then what an event costs at 10 and at many functions."""
-    # Until each function remembers as many events as it ever will: then only their number counts.
-    for _ in range(REMEMBERED):
+    # Fill each function's event history first, so that only the number of functions varies.
+    for _ in range(RETAINED_EVENTS):
         await bench.replies([f"warm-{n}" for n in range(10)], clients=1)
     at_10 = await bench.cost_of_events([f"warm-{n % 10}" for n in range(count)])
-    one = await bench.replies([f"one-{n}" for n in range(count)], clients=1)
-    sixteen = await bench.replies([f"sixteen-{n}" for n in range(max(count, 160))], clients=16)
-    missing = functions - 10 - len(one) - len(sixteen)
+    single_client = await bench.replies([f"one-{n}" for n in range(count)], clients=1)
+    sixteen_clients = await bench.replies([f"sixteen-{n}" for n in range(max(count, 160))], clients=16)
+    missing = functions - 10 - len(single_client) - len(sixteen_clients)
     await bench.replies([f"fill-{n}" for n in range(missing)], clients=4)
     at_many = await bench.cost_of_events([f"warm-{n % 10}" for n in range(count)])
     return {
-        "reply_ms": percentiles(one),
-        "reply_ms_16": percentiles(sixteen),
+        "reply_ms": percentiles(single_client),
+        "reply_ms_16": percentiles(sixteen_clients),
         "event_cpu_ms_10": round(at_10, 2),
         "event_cpu_ms_1000": round(at_many, 2),
         "event_cost_ratio_1000_10": round(at_many / at_10, 3),
@@ -168,11 +168,11 @@ async def replies(count: int, functions: int, bench: Bench) -> Measured:
     }
 
 
-async def starts(count: int, bench: Bench) -> Measured:
+async def measure_starts(count: int, bench: Bench) -> Measured:
     """Take an example through its phases, then measure cold and warm calls of it through the gateway."""
     async with bench.example() as (deployment, client):
         await deployment.call()
-        service = await _without_delay(client)
+        service = await _disable_scale_down_delay(client)
         host = service["status"]["url"].split("://")[1].rstrip("/")
 
         async def call() -> float:
@@ -183,7 +183,7 @@ async def starts(count: int, bench: Bench) -> Measured:
                 response.raise_for_status()
             return time.perf_counter() - began
 
-        cold = [await _cold(client, service["metadata"]["name"], call) for _ in range(count)]
+        cold = [await _measure_cold_start(client, service["metadata"]["name"], call) for _ in range(count)]
         warm = [await call() for _ in range(count * 20)]
         await deployment.delete()
     return {
@@ -194,7 +194,7 @@ async def starts(count: int, bench: Bench) -> Measured:
     }
 
 
-async def _without_delay(client: Client) -> dict[str, Any]:
+async def _disable_scale_down_delay(client: Client) -> dict[str, Any]:
     """Let the function scale to zero as soon as it is idle, not after 30 s; returns its Knative Service."""
     service = (await client.api("GET", SERVICES))["items"][0]
     annotations = service["spec"]["template"]["metadata"]["annotations"]
@@ -208,8 +208,8 @@ async def _without_delay(client: Client) -> dict[str, Any]:
     return service
 
 
-async def _cold(client: Client, name: str, call: Callable[[], Awaitable[float]]) -> float:
-    """One call of a function that has no pod: waits until it has scaled to zero first."""
+async def _measure_cold_start(client: Client, name: str, call: Callable[[], Awaitable[float]]) -> float:
+    """Wait until the function has scaled to zero, then time one invocation."""
     pods = f"/api/v1/namespaces/{NAMESPACE}/pods?labelSelector=serving.knative.dev%2Fservice%3D{name}"
     async with asyncio.timeout(60):
         while (await client.api("GET", pods))["items"]:
@@ -218,12 +218,16 @@ async def _cold(client: Client, name: str, call: Callable[[], Awaitable[float]])
 
 
 if __name__ == "__main__":
-    given = options(
+    args = options(
         __doc__,
         count=(200, "events in each measurement"),
         functions=(1000, "functions at the end"),
         cold_starts=(20, "cold starts to measure"),
     )
-    found = asyncio.run(with_platform(("--max-builds=0",), partial(replies, given.count, given.functions)))
-    found |= asyncio.run(with_platform(("--scale-to-zero-seconds=0.2",), partial(starts, given.cold_starts)))
-    publish("main", found, AIMS)
+    results = asyncio.run(
+        with_platform(("--max-builds=0",), partial(measure_replies, args.count, args.functions))
+    )
+    results |= asyncio.run(
+        with_platform(("--scale-to-zero-seconds=0.2",), partial(measure_starts, args.cold_starts))
+    )
+    publish("main", results, TARGETS)

@@ -16,8 +16,8 @@ from rich.table import Table
 
 RESULTS = Path(__file__).resolve().parent / "results"
 Measured = dict[str, Any]
-_CALM_SECONDS = 3.0
-_CALM_SHARE = 0.1
+_IDLE_WINDOW_SECONDS = 3.0
+_IDLE_CPU_SHARE = 0.1
 
 
 def options(
@@ -34,10 +34,10 @@ def options(
     return parser.parse_args()
 
 
-def timed(work: Callable[..., object], *arguments: Any, **named: Any) -> float:
+def timed(work: Callable[..., object], *arguments: Any, **kwargs: Any) -> float:
     """Return the seconds that a call takes."""
     began = time.perf_counter()
-    work(*arguments, **named)
+    work(*arguments, **kwargs)
     return time.perf_counter() - began
 
 
@@ -59,12 +59,12 @@ def cpu_seconds(pid: int) -> float:
     return float(times.user + times.system)
 
 
-async def calm(*pids: int) -> None:
+async def wait_until_idle(*pids: int) -> None:
     """Wait until processes take less than a tenth of a core together."""
-    before = -_CALM_SECONDS
-    while (now := sum(map(cpu_seconds, pids))) - before > _CALM_SECONDS * _CALM_SHARE:
+    before = -_IDLE_WINDOW_SECONDS
+    while (now := sum(map(cpu_seconds, pids))) - before > _IDLE_WINDOW_SECONDS * _IDLE_CPU_SHARE:
         before = now
-        await asyncio.sleep(_CALM_SECONDS)
+        await asyncio.sleep(_IDLE_WINDOW_SECONDS)
 
 
 def cpu_of_processes() -> dict[str, float]:
@@ -80,8 +80,8 @@ def cpu_of_processes() -> dict[str, float]:
 def _tree_seconds(process: psutil.Process) -> float:
     """CPU seconds of a process, its living children, and those that it has waited for."""
     times = process.cpu_times()
-    own = times.user + times.system + times.children_user + times.children_system
-    return float(own + sum(_tree_seconds(child) for child in process.children()))
+    seconds = times.user + times.system + times.children_user + times.children_system
+    return float(seconds + sum(_tree_seconds(child) for child in process.children()))
 
 
 def rss_mib(pid: int) -> float:
@@ -89,8 +89,8 @@ def rss_mib(pid: int) -> float:
     return round(psutil.Process(pid).memory_info().rss / 2**20, 1)
 
 
-def publish(name: str, results: Mapping[str, Any], aims: Mapping[str, str]) -> None:
-    """Write results/{name}.json and print the same as a table, each row with its aim where there is one."""
+def publish(name: str, results: Mapping[str, Any], targets: Mapping[str, str]) -> None:
+    """Write results/{name}.json, and print the results as a table with their targets."""
     RESULTS.mkdir(exist_ok=True)
     machine = {"cores": os.cpu_count(), "python": platform.python_version(), "system": platform.platform()}
     (RESULTS / f"{name}.json").write_text(json.dumps({**results, "machine": machine}, indent=1) + "\n")
@@ -98,6 +98,6 @@ def publish(name: str, results: Mapping[str, Any], aims: Mapping[str, str]) -> N
     for column in ("what", "measured", "aim"):
         table.add_column(column, overflow="fold")
     for key, value in results.items():
-        shown = ", ".join(f"{k} {v}" for k, v in value.items()) if isinstance(value, Mapping) else str(value)
-        table.add_row(key, shown, aims.get(key, ""))
+        text = ", ".join(f"{k} {v}" for k, v in value.items()) if isinstance(value, Mapping) else str(value)
+        table.add_row(key, text, targets.get(key, ""))
     Console(width=110).print(table)

@@ -31,7 +31,7 @@ class Node:
     """What environments on one cluster share."""
 
     requests: Path
-    """A line for each request to the object store."""
+    """The object store's request log."""
     _engine: Engine
     _kubeconfig: str
     _texts: dict[str, str]
@@ -40,7 +40,7 @@ class Node:
 
     @contextmanager
     def environment(self, **keys: str) -> Iterator[Environment]:
-        """Bring up an environment with these keys of the stack; it is gone afterwards."""
+        """Create a temporary environment with these stack configuration keys."""
         server, config = Server(self._kubeconfig), {"kubernetes:kubeconfig": self._kubeconfig}
         with up({**self._texts, **keys}, self._engine, config, server, self._relay) as namespace:
             yield Environment(namespace, server, self._relay, self._storage)
@@ -48,10 +48,10 @@ class Node:
 
 @contextmanager
 def node(target: Cluster) -> Iterator[Node]:
-    """Make images and storage for environments on a cluster; all are gone afterwards."""
+    """Create temporary images and storage for environments on a cluster."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-node-")))
-        # In memory: S3 would not wait for the disk to which the node writes at the end of a build.
+        # Use memory, because real S3 does not share a disk with the node that finishes a build.
         memory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-node-", dir="/dev/shm")))
         buckets, state, requests = memory / "buckets", folder / "state", memory / "requests"
         state.mkdir()

@@ -1,11 +1,11 @@
-"""The wrappers beside their peers: Google's functions-framework and Knative's func; same event, same answer.
+"""Compares the wrappers with Google's functions-framework and Knative's func.
 
-A request of the web is compared, too: a public function beside the peers' HTTP functions, which all greet.
+All receive the same event and return the same response. Web requests are compared too: a public function
+against the peers' HTTP functions. Each peer is installed into a cached folder and started as its
+documentation recommends for production. Its function uses the CloudEvents SDK that comes with it.
 
-Each peer is installed into a folder that is kept, and started as its maker's documentation says for
-production. Its function reads and makes events with the CloudEvents SDK that comes with it. `bench-builds`
-calls `measure`; alone, `python -m benchmarks.peers` puts the same into results/builds.json under `peers`.
-With `--requests` it only prints what requests cost.
+`bench-builds` calls `measure`. `python -m benchmarks.peers` writes the same results to results/builds.json
+under `peers`. With `--requests` it only prints the cost of web requests.
 """
 
 import argparse
@@ -26,20 +26,20 @@ from benchmarks import runtimes, turns
 from tests.runtimes.toolchains import Interpreted, toolchains
 
 FUNCTIONS = Path(__file__).resolve().parent / "frameworks"
-KEPT = Path(tempfile.gettempdir()) / "knative-lambda-peers"
+CACHE_FOLDER = Path(tempfile.gettempdir()) / "knative-lambda-peers"
 ROUNDS, STARTS = 20, 10
 NODE = "nodejs22"
-"""What functions are built on by default; Knative's func asks for it, too."""
+"""The default Node.js runtime of functions. Knative's func requires it too."""
 
-CPU_AIMS = {"python": 1 / 6, "nodejs": 1 / 3, "go": 1 / 2}
-"""At most this share of what the best peer takes."""
-REQUEST_AIM = 1.0
-FIRST_ANSWER_AIM = 1 / 3
-MEMORY_AIM = 1 / 2
+CPU_TARGETS = {"python": 1 / 6, "nodejs": 1 / 3, "go": 1 / 2}
+"""The wrapper's maximum CPU time, as a fraction of the best peer's."""
+REQUEST_TARGET = 1.0
+FIRST_RESPONSE_TARGET = 1 / 3
+MEMORY_TARGET = 1 / 2
 
 
-class Missing(Exception):
-    """A peer is not to be had here; the text says why."""
+class PeerUnavailable(Exception):
+    """A peer cannot be installed on this machine."""
 
 
 @dataclass(frozen=True)
@@ -51,7 +51,7 @@ class Peer:
     package: str
     version: str
     command: tuple[str, ...] = ()
-    """What starts it in its folder, after node for Node.js."""
+    """The start command, run in the peer's folder. For Node.js, these are the arguments of `node`."""
 
 
 PEERS = {
@@ -108,36 +108,36 @@ def _run(folder: Path, *command: str) -> None:
     try:
         subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
     except FileNotFoundError as error:
-        raise Missing(f"{command[0]} is not on the PATH") from error
+        raise PeerUnavailable(f"{command[0]} is not on the PATH") from error
     except subprocess.CalledProcessError as error:
-        raise Missing(f"{' '.join(command)}: {error.stderr.strip()[-300:]}") from error
+        raise PeerUnavailable(f"{' '.join(command)}: {error.stderr.strip()[-300:]}") from error
 
 
-def _installed(language: str, peer: Peer) -> Path:
-    """Return the folder with a peer and its function, made at the first need. Raises Missing."""
-    folder = KEPT / f"{language}-{peer.maker}-{peer.version}"
-    done = folder / "installed"
+def _ensure_installed(language: str, peer: Peer) -> Path:
+    """Install a peer and its function if necessary, and return the folder. Raises PeerUnavailable."""
+    folder = CACHE_FOLDER / f"{language}-{peer.maker}-{peer.version}"
+    marker = folder / "installed"
     # Go's function is compiled in.
     source = (FUNCTIONS / "google.go").read_text() if language == "go" else ""
-    if not done.exists() or done.read_text() != source:
+    if not marker.exists() or marker.read_text() != source:
         shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True, exist_ok=True)
     for name in (peer.maker, "answers", *(["web/python/parser"] if language == "python" else [])):
         file = FUNCTIONS / f"{name}.{_SUFFIXES[language]}"
         if file.exists():
             shutil.copy(file, folder)
-    if not done.exists():
+    if not marker.exists():
         _INSTALL[language](peer, folder)
-        done.write_text(source)
+        marker.write_text(source)
     return folder
 
 
 def measure(languages: Sequence[str] = tuple(PEERS), *, events: bool = True) -> dict[str, Any]:
-    """Return the figures by language, each with its aim; a peer that is missing has the reason instead."""
+    """Return results and targets by language. An unavailable peer has a reason instead."""
     with tempfile.TemporaryDirectory(prefix="bench-peers-") as folder, turns.one_core():
-        found = toolchains(Path(folder), [NODE])
-        with turns.reader_of_logs() as log:
-            return {name: _measure(found[name], log, events) for name in languages}
+        available = toolchains(Path(folder), [NODE])
+        with turns.log_pipe() as log:
+            return {name: _measure(available[name], log, events) for name in languages}
 
 
 def _measure(runtime: runtimes.Runtime, log: IO[bytes], events: bool) -> dict[str, Any]:
@@ -146,8 +146,8 @@ def _measure(runtime: runtimes.Runtime, log: IO[bytes], events: bool) -> dict[st
     sides, web, skipped = {}, {}, {}
     for peer in PEERS[runtime.language]:
         try:
-            folder = _installed(runtime.language, peer)
-        except Missing as error:
+            folder = _ensure_installed(runtime.language, peer)
+        except PeerUnavailable as error:
             skipped[peer.maker] = str(error)
             continue
         command = peer.command
@@ -159,24 +159,28 @@ def _measure(runtime: runtimes.Runtime, log: IO[bytes], events: bool) -> dict[st
         )
     if not web:
         return {"skipped": skipped}
-    found: dict[str, Any] = {"skipped": skipped}
+    results: dict[str, Any] = {"skipped": skipped}
     if events:
-        wrapper = runtimes.wrapped(runtime, log, None, **_CONTAINER)
-        found |= _figures({"wrapper": wrapper, **sides}, CPU_AIMS[runtime.language])
-    return found | _requests(runtime, web, log)
+        wrapper = runtimes.prepare_wrapper(runtime, log, None, **_CONTAINER)
+        results |= _measure_events({"wrapper": wrapper, **sides}, CPU_TARGETS[runtime.language])
+    return results | _measure_requests(runtime, web, log)
 
 
-def _requests(runtime: runtimes.Runtime, peers: Mapping[str, turns.Start], log: IO[bytes]) -> dict[str, Any]:
-    """Return the CPU time of a request of the web, by each interface of the language."""
-    code, own = FUNCTIONS / "web" / runtime.language, {}
+def _measure_requests(
+    runtime: runtimes.Runtime, peers: Mapping[str, turns.Start], log: IO[bytes]
+) -> dict[str, Any]:
+    """Return the CPU time of a web request for each interface of the language."""
+    code, wrappers = FUNCTIONS / "web" / runtime.language, {}
     for interface, name in _INTERFACES[runtime.language].items():
         public = {"HANDLER": f"web:parser.{name}", "FUNCTION_PUBLIC_URL": "https://acme-p1.fn.example.com"}
-        own[interface] = runtimes.wrapped(runtime, log, code, **_CONTAINER, **public)
-    calls = turns.calls({**own, **peers}, 1, ROUNDS, turns.PAGE)
+        wrappers[interface] = runtimes.prepare_wrapper(runtime, log, code, **_CONTAINER, **public)
+    calls = turns.measure_calls({**wrappers, **peers}, 1, ROUNDS, turns.PAGE)
     others = {name: calls[name].cpu_us for name in peers}
     return {
-        f"request_cpu_us_{interface}": _beside({"wrapper": calls[interface].cpu_us, **others}, REQUEST_AIM)
-        for interface in own
+        f"request_cpu_us_{interface}": _compare(
+            {"wrapper": calls[interface].cpu_us, **others}, REQUEST_TARGET
+        )
+        for interface in wrappers
     }
 
 
@@ -185,11 +189,11 @@ _INTERFACES = {
     "nodejs": {"node": "handler", "fetch": "worker"},
     "go": {"handler": "Handler"},
 }
-"""Names of the web functions in frameworks/web, by their interfaces."""
+"""The names of the web functions in frameworks/web, by interface."""
 
 
 _CONTAINER = {"NODE_OPTIONS": "--max-semi-space-size=1"}
-"""What Node.js itself chooses in a container of 512 MiB, a function's default; this machine has more."""
+"""The value that Node.js selects in a container of 512 MiB, the default size of a function."""
 _ENVIRONMENT = {
     **_CONTAINER,
     "K_SERVICE": "lambda-acme-p1",  # as Knative Serving sets it
@@ -199,56 +203,60 @@ _ENVIRONMENT = {
 }
 
 
-def _figures(sides: Mapping[str, turns.Start], cpu_aim: float) -> dict[str, Any]:
-    found = {}
+def _measure_events(sides: Mapping[str, turns.Start], cpu_target: float) -> dict[str, Any]:
+    results = {}
     for count in runtimes.CONNECTIONS:
-        calls = turns.calls(sides, count, ROUNDS)
-        found[f"cpu_us_{count}"] = _beside({name: each.cpu_us for name, each in calls.items()}, cpu_aim)
-    found["memory_mib"] = _beside({name: [each.memory_mib] for name, each in calls.items()}, MEMORY_AIM)
-    starts = turns.starts(sides, STARTS)
+        calls = turns.measure_calls(sides, count, ROUNDS)
+        results[f"cpu_us_{count}"] = _compare(
+            {name: result.cpu_us for name, result in calls.items()}, cpu_target
+        )
+    results["memory_mib"] = _compare(
+        {name: [result.memory_mib] for name, result in calls.items()}, MEMORY_TARGET
+    )
+    starts = turns.measure_starts(sides, STARTS)
     for figure in ("wall_ms", "cpu_ms"):
-        each = {name: getattr(start, figure) for name, start in starts.items()}
-        found[f"first_answer_{figure}"] = _beside(each, FIRST_ANSWER_AIM)
-    return found
+        samples = {name: getattr(start, figure) for name, start in starts.items()}
+        results[f"first_answer_{figure}"] = _compare(samples, FIRST_RESPONSE_TARGET)
+    return results
 
 
-def _beside(found: Mapping[str, Sequence[float]], aim: float) -> dict[str, Any]:
-    """Return the medians, and the wrapper's share of what the best peer takes."""
-    others = [each for name, each in found.items() if name != "wrapper"]
+def _compare(samples: Mapping[str, Sequence[float]], target: float) -> dict[str, Any]:
+    """Return the medians, and the wrapper's cost as a fraction of the best peer's."""
+    others = [values for name, values in samples.items() if name != "wrapper"]
     return {
-        **{name: round(statistics.median(each), 1) for name, each in found.items()},
-        "share": round(max(turns.ratio(found["wrapper"], each) for each in others), 3),
-        "aim": round(aim, 3),
+        **{name: round(statistics.median(values), 1) for name, values in samples.items()},
+        "share": round(max(turns.ratio(samples["wrapper"], values) for values in others), 3),
+        "aim": round(target, 3),
     }
 
 
 def show(results: Mapping[str, Any]) -> None:
-    """Print a table, each figure beside the peers' and its aim."""
+    """Print a table that compares each result with the peers and its target."""
     columns = ("wrapper", "google", "knative", "share", "aim")
     table = Table(title="runtimes: wrapper beside its peers; share of the best one's", box=None)
     for column in ("language", "figure", *columns):
         table.add_column(column, justify="right" if column in columns else "left")
     for language, figures in results.items():
-        for name, found in figures.items():
+        for name, row in figures.items():
             if name != "skipped":
-                table.add_row(language, name, *(str(found.get(column, "-")) for column in columns))
+                table.add_row(language, name, *(str(row.get(column, "-")) for column in columns))
         for name, reason in figures["skipped"].items():
             table.add_row(language, f"{name}: {reason}")
     Console(width=110).print(table)
 
 
 def main() -> int:
-    """Measure, print, and put the figures beside those of the other parts of builds."""
+    """Measure, print the results, and add them to results/builds.json."""
     parser = argparse.ArgumentParser(description="The wrappers beside their peers.")
     parser.add_argument("languages", nargs="*", help=f"of {', '.join(PEERS)}; default: all")
     parser.add_argument("--requests", action="store_true", help="requests of the web only; nothing is kept")
-    asked = parser.parse_args()
-    if unknown := [name for name in asked.languages if name not in PEERS]:
+    args = parser.parse_args()
+    if unknown := [name for name in args.languages if name not in PEERS]:
         parser.error(f"{unknown[0]} is no language; allowed are {', '.join(PEERS)}")
-    results = measure(asked.languages or tuple(PEERS), events=not asked.requests)
+    results = measure(args.languages or tuple(PEERS), events=not args.requests)
     show(results)
-    if not asked.requests:
-        runtimes.keep("peers", results)
+    if not args.requests:
+        runtimes.save_results("peers", results)
     return 0
 
 

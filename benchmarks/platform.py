@@ -1,7 +1,7 @@
-"""`make bench-platform`: functions that come back by `kn-lambda env restore` after their objects were lost.
+"""`make bench-platform`: `kn-lambda env restore` after the functions' objects were lost.
 
-Their states are in a bucket, as on a cluster, and the API server is a real one, without Knative Serving: each
-Service is called ready as soon as it is seen, so that pods and builds take no time.
+State is in a bucket, as on a cluster. The API server is real but has no Knative Serving. Each Service is
+marked ready as soon as it appears, so pods and builds take no time.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
 from kubernetes_client.rest import Client, NotFound
 from local.api_tokens import tokens_file
 
-_LOOK_SECONDS: Final = 0.2
+_POLL_SECONDS: Final = 0.2
 _TEMPLATE: Final = "function-0000"
 _BUILT: Final = "network.notifi.lambda.build.complete"
 _SERVICES: Final = "/apis/serving.knative.dev/v1/namespaces/{}/services"
@@ -38,27 +38,27 @@ _CONDITIONS: Final = ("ConfigurationsReady", "RoutesReady", "Ready")
 
 
 async def restore(target: Cluster, functions: int, bench: Bench) -> Measured:
-    """Measure how so many functions come back of which only the states are left."""
+    """Measure the restoration of functions of which only the state remains."""
     client, namespace = target.client, target.namespace
-    with _knative(client, namespace):
+    with _fake_knative(client, namespace):
         built_elsewhere = {"status": "success", "image_uri": f"{REGISTRY}/knative-lambdas:one"}
         await bench.send(_BUILT, {"third_party_id": "bench", "parser_id": _TEMPLATE, **built_elsewhere}, {})
-        await _settled(client, namespace, 1)
+        await _wait_until_ready(client, namespace, 1)
         for path in _OBJECTS:
             client.request("DELETE", path.format(namespace), query={"labelSelector": "parser-id"})
-        _copy(bench.addresses, functions)
+        _copy_states(bench.addresses, functions)
         before = bench.cpu()
-        seconds = await asyncio.to_thread(timed, _command, bench.addresses)
-        spent = bench.cpu() - before
-        await _settled(client, namespace, functions)
+        seconds = await asyncio.to_thread(timed, _run_restore, bench.addresses)
+        cpu_time = bench.cpu() - before
+        await _wait_until_ready(client, namespace, functions)
     return {
         f"restore_{functions}_s": round(seconds, 1),
-        f"restore_{functions}_service_cpu_s": round(spent, 1),
+        f"restore_{functions}_service_cpu_s": round(cpu_time, 1),
     }
 
 
-def _copy(addresses: Addresses, functions: int) -> None:
-    """Write the states of further functions: they are those of the first, with other names."""
+def _copy_states(addresses: Addresses, functions: int) -> None:
+    """Create more functions by copying the state of the first under new names."""
     stacks = addresses.buckets / CONTEXT_BUCKET / STATES / ".pulumi" / "stacks"
     (original,) = stacks.glob(f"*/*-{_TEMPLATE}.json")
     checkpoint = original.read_text()
@@ -70,21 +70,21 @@ def _copy(addresses: Addresses, functions: int) -> None:
 
 
 @contextmanager
-def _knative(client: Client, namespace: str) -> Iterator[None]:
-    """Call each Knative Service ready that has a rollout, and its Trigger, in Knative's place."""
+def _fake_knative(client: Client, namespace: str) -> Iterator[None]:
+    """Mark each Knative Service with a pending rollout, and its Trigger, as ready."""
     path, triggers, ended = _SERVICES.format(namespace), _TRIGGERS.format(namespace), threading.Event()
 
-    def play() -> None:
-        while not ended.wait(_LOOK_SECONDS):
+    def mark_ready() -> None:
+        while not ended.wait(_POLL_SECONDS):
             for service in client.pages(path, labels=f"{ROLLOUT}={PENDING}"):
                 metadata, status = service["metadata"], service.get("status") or {}
                 if status.get("observedGeneration") != metadata["generation"]:
-                    ready = {"status": _ready(metadata)}
+                    ready = {"status": _ready_status(metadata)}
                     with suppress(NotFound):  # its Trigger comes after it
                         client.patch(f"{triggers}/{metadata['name']}/status", ready, "merge")
                         client.patch(f"{path}/{metadata['name']}/status", ready, "merge")
 
-    thread = threading.Thread(target=play)
+    thread = threading.Thread(target=mark_ready)
     thread.start()
     try:
         yield
@@ -93,7 +93,7 @@ def _knative(client: Client, namespace: str) -> Iterator[None]:
         thread.join()
 
 
-def _ready(metadata: dict[str, Any]) -> dict[str, Any]:
+def _ready_status(metadata: dict[str, Any]) -> dict[str, Any]:
     revision, at = f"{metadata['name']}-{metadata['generation']:05}", metadata["creationTimestamp"]
     return {
         "observedGeneration": metadata["generation"],
@@ -103,23 +103,23 @@ def _ready(metadata: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-async def _settled(client: Client, namespace: str, functions: int) -> None:
-    """Wait until all functions exist, and the service has recorded that they are ready."""
+async def _wait_until_ready(client: Client, namespace: str, functions: int) -> None:
+    """Wait until all functions exist and the control plane has recorded them as ready."""
     path, pending = _SERVICES.format(namespace), f"{ROLLOUT}={PENDING}"
     while len([*client.pages(path)]) < functions or any(client.pages(path, labels=pending)):
         await asyncio.sleep(1)
 
 
-def _command(addresses: Addresses) -> None:
-    """Restore all functions, as people do. SystemExit if one is not back."""
-    kept = {key: value for key, value in os.environ.items() if not key.startswith("KN_LAMBDA_")}
+def _run_restore(addresses: Addresses) -> None:
+    """Restore all functions with the CLI. Raise SystemExit if that fails."""
+    environment = {key: value for key, value in os.environ.items() if not key.startswith("KN_LAMBDA_")}
     token = tokens_file(addresses).read_text().strip()
     command = [sys.executable, "-m", "kn_lambda", "env", "restore", "--server", addresses.service]
-    ended = subprocess.run(
-        command, env={**kept, "KN_LAMBDA_TOKEN": token}, capture_output=True, text=True, check=False
+    process = subprocess.run(
+        command, env={**environment, "KN_LAMBDA_TOKEN": token}, capture_output=True, text=True, check=False
     )
-    if ended.returncode:
-        raise SystemExit(f"{' '.join(command)} failed:\n{ended.stdout}{ended.stderr}")
+    if process.returncode:
+        raise SystemExit(f"{' '.join(command)} failed:\n{process.stdout}{process.stderr}")
 
 
 if __name__ == "__main__":
@@ -127,5 +127,5 @@ if __name__ == "__main__":
     with cluster() as target:
         settings, ports = states_in_bucket()
         settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
-        found = asyncio.run(with_platform((), partial(restore, target, functions), settings, ports))
-    publish("platform", found, {})
+        results = asyncio.run(with_platform((), partial(restore, target, functions), settings, ports))
+    publish("platform", results, {})

@@ -1,8 +1,8 @@
-"""What an environment costs while nobody does anything, and how that grows with the number of its functions.
+"""Measures the cost of an idle environment, and how it grows with the number of functions.
 
-States are in the bucket, as on a cluster, and the platform logs each request. What the service does by itself
-is done here once, round by round, in this process: an hour costs each as often as it is due. Functions are
-copies of one that was deployed, with stacks of their own and the objects of the first.
+State is in the bucket, as on a cluster, and the platform logs each request. The control plane's periodic
+tasks run in this process, and their cost is extrapolated to one hour. The functions are copies of one
+deployed function. They have their own stacks and share its cluster objects.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from automation.functions import record
 from automation.functions.record import RECORD
 from automation.periodic_tasks import PeriodicTask
 from benchmarks.main import UNLIMITED, Bench, with_platform
-from benchmarks.measure import Measured, calm, cpu_seconds, rss_mib
+from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
 from components import naming
 from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
 from emulator.ports import Ports
@@ -34,15 +34,15 @@ from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
 from service.settings import read
 
-AIMS: Final = {
+TARGETS: Final = {
     "requests_per_hour_10000": "as with 100, but for a LIST of the bucket for each 500 functions",
     "idle_10000": "less than 200 MiB",
 }
-THIRD_PARTIES: Final = 20
+TENANTS: Final = 20
 STATES: Final = "states"
 _IDLE_SECONDS: Final = 30.0
 _LOG_SECONDS: Final = 0.1
-"""How long after its answer a request may be logged."""
+"""The maximum delay between a response and its log line."""
 _REPLICA: Final = "scale"
 _TEMPLATE: Final = "hello"
 _LISTS: Final = {
@@ -54,24 +54,24 @@ _LISTS: Final = {
     "all_of_phase": "/functions?phase=failed",
     "plans": "/plans",
 }
-"""What is asked for; of `all` every page."""
+"""The list requests to measure. Names that start with `all` fetch every page."""
 _REQUEST: Final = re.compile(r'requests\.(api|storage) .*?"([A-Z]+) (\S+) HTTP')
 _OBJECT: Final = re.compile(r"/namespaces/[^/]+/[^/]+/")
 
 Requests = Counter[str]
 
 
-class Watched:
-    """Counts the requests that the platform has logged since the last look."""
+class RequestCounter:
+    """Counts the requests that the platform has logged."""
 
     def __init__(self, session: Session) -> None:
         self._log = session.log(PLATFORM).open(errors="replace")
-        self.new()
+        self.count_new()
 
-    def new(self) -> Requests:
-        """Return them by kind."""
+    def count_new(self) -> Requests:
+        """Return the requests since the last call, by kind."""
         time.sleep(_LOG_SECONDS)
-        return Counter(_kind(*found.groups()) for line in self._log if (found := _REQUEST.search(line)))
+        return Counter(_kind(*match.groups()) for line in self._log if (match := _REQUEST.search(line)))
 
 
 def _kind(server: str, method: str, target: str) -> str:
@@ -82,15 +82,15 @@ def _kind(server: str, method: str, target: str) -> str:
 
 
 async def scale(sizes: Sequence[int]) -> Measured:
-    """Measure environments of so many functions each, one after the other on one platform."""
+    """Measure environments of each size, one after the other on one platform."""
     settings, ports = states_in_bucket()
     settings |= {"DRIFT_CHECKS_PER_MINUTE": "30"}
     return await with_platform(("--log-requests",), partial(_measure, sizes, settings), settings, ports)
 
 
 def states_in_bucket() -> tuple[dict[str, str], Ports]:
-    """Return a service's settings for states in the platform's bucket, as on a cluster, and its ports."""
-    with socket.socket() as probe:  # the settings name the storage before there is one
+    """Return control plane settings that store state in the platform's bucket, and the ports."""
+    with socket.socket() as probe:  # the settings need the storage's port before it starts
         probe.bind(("127.0.0.1", 0))
         storage = probe.getsockname()[1]
     settings = {
@@ -106,64 +106,67 @@ def states_in_bucket() -> tuple[dict[str, str], Ports]:
 async def _measure(sizes: Sequence[int], settings: Mapping[str, str], bench: Bench) -> Measured:
     async with bench.example() as (deployment, _):
         await deployment.call()
-    watched = Watched(bench.session)
+    counter = RequestCounter(bench.session)
     os.environ |= settings  # boto3 looks for credentials there
     await bench.session.stop_replica(SERVICE)
     automation = create(read(service_environment(bench.addresses, 0) | dict(settings)).automation)
-    results, exist = Measured(), 1
+    results, existing = Measured(), 1
     try:
-        for one in automation.periodic_tasks.tasks:  # until the template's rollout is over, and recorded
+        for task in automation.periodic_tasks.tasks:  # until the template's rollout is over, and recorded
             await asyncio.sleep(1)
-            await _spent(one, watched)
+            await _measure_task(task, counter)
         for size in sizes:
-            await asyncio.to_thread(_copy, bench.addresses, range(exist, size))
-            exist, found = size, await _idle(automation, watched) | await _service(bench, watched)
-            results |= {f"{name}_{size}": value for name, value in found.items()}
+            await asyncio.to_thread(_copy_functions, bench.addresses, range(existing, size))
+            existing, measurements = (
+                size,
+                await _measure_idle(automation, counter) | await _measure_replica(bench, counter),
+            )
+            results |= {f"{name}_{size}": value for name, value in measurements.items()}
     finally:
         await automation.close(1)
     return results
 
 
-async def _idle(automation: Automation, watched: Watched) -> Measured:
-    """Do twice what is done by itself, and reckon an hour of it from the second time."""
-    hourly, cpu, each = Requests(), 0.0, {}
-    for one in automation.periodic_tasks.tasks:
+async def _measure_idle(automation: Automation, counter: RequestCounter) -> Measured:
+    """Run each periodic task twice, and extrapolate the second run to one hour."""
+    hourly, cpu, by_task = Requests(), 0.0, {}
+    for task in automation.periodic_tasks.tasks:
         began = time.monotonic()
-        first, _ = await _spent(one, watched)
-        if one.name == "drift":
-            await asyncio.sleep(one.seconds)
-        passed = time.monotonic() - began  # as many looks for drift are due
-        requests, seconds = await _spent(one, watched)
-        times = 3600 / max(passed if one.name == "drift" else 0, one.seconds)
-        each[one.name] = {"first": first, "next": requests, "cpu_ms": round(seconds * 1000, 1)}
+        first, _ = await _measure_task(task, counter)
+        if task.name == "drift":
+            await asyncio.sleep(task.seconds)
+        elapsed = time.monotonic() - began  # the number of due drift checks depends on this
+        requests, seconds = await _measure_task(task, counter)
+        times = 3600 / max(elapsed if task.name == "drift" else 0, task.seconds)
+        by_task[task.name] = {"first": first, "next": requests, "cpu_ms": round(seconds * 1000, 1)}
         cpu += seconds * times
         hourly.update({kind: round(count * times) for kind, count in requests.items()})
     return {
-        "rounds": each,
+        "rounds": by_task,
         "requests_per_hour": dict(sorted(hourly.items())),
         "rounds_cpu_s_per_hour": round(cpu, 1),
     }
 
 
-async def _spent(one: PeriodicTask, watched: Watched) -> tuple[Requests, float]:
-    """Do something once; return its requests and CPU seconds."""
-    watched.new()
+async def _measure_task(task: PeriodicTask, counter: RequestCounter) -> tuple[Requests, float]:
+    """Run a task once. Return its requests and CPU seconds."""
+    counter.count_new()
     began = time.process_time()
-    await asyncio.to_thread(one.run_once, lambda: False)
-    return watched.new(), time.process_time() - began
+    await asyncio.to_thread(task.run_once, lambda: False)
+    return counter.count_new(), time.process_time() - began
 
 
-async def _service(bench: Bench, watched: Watched) -> Measured:
-    """Start a service; measure how it begins, what its lists cost, and how it idles."""
+async def _measure_replica(bench: Bench, counter: RequestCounter) -> Measured:
+    """Start a replica, and measure the cost of its startup, list requests and idle time."""
     addresses = await bench.session.start_replica(_REPLICA)
     pid = bench.session.pids[_REPLICA]
-    await calm(pid)
-    results: Measured = {"start": {**watched.new(), "cpu_s": round(cpu_seconds(pid), 1)}}
+    await wait_until_idle(pid)
+    results: Measured = {"start": {**counter.count_new(), "cpu_s": round(cpu_seconds(pid), 1)}}
 
     for name, path in _LISTS.items():
         costs = []
         for _ in range(2):
-            watched.new()
+            counter.count_new()
             before, after, pages = cpu_seconds(pid), "", 0
             while pages == 0 or after:
                 page = await bench.get(
@@ -171,13 +174,13 @@ async def _service(bench: Bench, watched: Watched) -> Measured:
                 )
                 after = page.get("continue") if name.startswith("all") else ""
                 pages += 1
-            spent = round((cpu_seconds(pid) - before) * 1000)
-            costs.append({"pages": pages, **watched.new(), "cpu_ms": spent})
+            cpu_ms = round((cpu_seconds(pid) - before) * 1000)
+            costs.append({"pages": pages, **counter.count_new(), "cpu_ms": cpu_ms})
         results[name] = dict(zip(("first", "next"), costs, strict=True))
     before = cpu_seconds(pid)
     await asyncio.sleep(_IDLE_SECONDS)
     results["idle"] = {
-        **watched.new(),
+        **counter.count_new(),
         "seconds": _IDLE_SECONDS,
         "cpu_ms": round((cpu_seconds(pid) - before) * 1000),
         "mib": rss_mib(pid),
@@ -186,8 +189,8 @@ async def _service(bench: Bench, watched: Watched) -> Measured:
     return results
 
 
-def _copy(addresses: Addresses, numbers: range) -> None:
-    """Make functions whose stacks hold what the template's holds, with its objects in the cluster."""
+def _copy_functions(addresses: Addresses, numbers: range) -> None:
+    """Create functions whose stacks are copies of the template's and refer to its objects."""
     stacks = addresses.buckets / CONTEXT_BUCKET / STATES / ".pulumi" / "stacks"
     template = naming.stack_name(THIRD_PARTY, _TEMPLATE)
     (original,) = stacks.glob(f"*/{template}.json")
@@ -197,9 +200,9 @@ def _copy(addresses: Addresses, numbers: range) -> None:
         for resource in checkpoint["checkpoint"]["latest"]["resources"]
         if RECORD in resource.get("outputs", {})
     )
-    state = replace(record.loads(outputs[RECORD]), outbox=())  # its events are its own
+    state = replace(record.loads(outputs[RECORD]), outbox=())  # do not copy the template's events
     for number in numbers:
-        function = FunctionId(f"party{number % THIRD_PARTIES}", f"copy-{number}")
+        function = FunctionId(f"party{number % TENANTS}", f"copy-{number}")
         stack = naming.stack_name(function.third_party_id, function.parser_id)
         outputs[RECORD] = record.dumps(replace(state, function=function))
         copy = original.with_name(f"{stack}.json")

@@ -1,12 +1,12 @@
-"""`make bench-serving`: the first answer of functions at rest on Knative Serving.
+"""`make bench-serving`: cold starts of functions on Knative Serving.
 
-Needs a cluster with Knative Serving (KUBECONFIG) and what the node tests make images with: root, buildah,
+Requires a cluster with Knative Serving (KUBECONFIG) and the image tools of the node tests: root, buildah,
 mmdebstrap, Go, Node.js, and a registry that the cluster pulls from (NODE_REGISTRY). Writes
 benchmarks/results/serving.json.
 
-`plain` is what Knative itself needs: a small server in Go, alone in its image, with a function's resources.
-All take turns. Requests go to Knative's activator through the API server's proxy, as an ingress sends them
-where there are no pods.
+`plain` measures Knative itself: a small Go server, alone in its image, with a function's resources. The
+Services alternate. Requests go through the API server's proxy to Knative's activator, where an ingress sends
+them if there are no pods.
 """
 
 import functools
@@ -42,14 +42,14 @@ CODE: Final = {
     "nodejs": {"parser.js": b"exports.handler = (event) => event;\n"},
     "go": {"parser.go": b"package parser\n\nfunc Handler(event any) any { return event }\n"},
 }
-AIMS: Final = {"python_more_ms": "<= 100", "nodejs_more_ms": "<= 50", "go_more_ms": "<= 50"}
+TARGETS: Final = {"python_more_ms": "<= 100", "nodejs_more_ms": "<= 50", "go_more_ms": "<= 50"}
 _ACTIVATOR: Final = "/api/v1/namespaces/knative-serving/services/http:activator-service:http/proxy/"
-_PATIENCE_SECONDS: Final = 180
+_TIMEOUT_SECONDS: Final = 180
 _SERVER: Final = 'FROM scratch\nCOPY server /server\nUSER 1000:1000\nENTRYPOINT ["/server"]\n'
 
 
 class Bench:
-    """Functions at rest in a namespace of the benchmark's own."""
+    """Functions that are scaled to zero, in the benchmark's namespace."""
 
     def __init__(self, target: Cluster) -> None:
         self._namespace = target.namespace
@@ -66,9 +66,9 @@ class Bench:
                 self._client.create(f"{core}/serviceaccounts", function.service_account(args))
                 self._client.create(f"{core}/configmaps", function.config_map(args))
                 service = function.knative_service(args)
-            self._client.create(self._services, _soon_at_rest(service))
+            self._client.create(self._services, _with_fast_scale_down(service))
         for name in images:
-            eventually(functools.partial(self._revision, name), _PATIENCE_SECONDS)
+            eventually(functools.partial(self._revision, name), _TIMEOUT_SECONDS)
 
     def _function(self, name: str, image: str) -> function.FunctionArgs:
         return function.FunctionArgs(
@@ -97,9 +97,9 @@ class Bench:
         status = self._client.get(f"{self._services}/{name}").get("status", {})
         return str(status.get("latestReadyRevisionName", ""))
 
-    def first_answer(self, name: str) -> float:
-        """Wait until a function is at rest, call it, and return the milliseconds until it has answered."""
-        eventually(lambda: not self._pods(name), _PATIENCE_SECONDS)
+    def measure_cold_start(self, name: str) -> float:
+        """Wait until a function has scaled to zero, invoke it, and return the latency in ms."""
+        eventually(lambda: not self._pods(name), _TIMEOUT_SECONDS)
         headers = {
             "Content-Type": "application/json",
             "Ce-Specversion": "1.0",
@@ -114,36 +114,36 @@ class Bench:
         request = urllib.request.Request(self._connection.url + _ACTIVATOR, b"{}", headers)
         began = time.perf_counter()
         with urllib.request.urlopen(
-            request, timeout=_PATIENCE_SECONDS, context=self._connection.tls
-        ) as answer:
-            answer.read()
+            request, timeout=_TIMEOUT_SECONDS, context=self._connection.tls
+        ) as response:
+            response.read()
         return (time.perf_counter() - began) * 1000
 
     def _pods(self, name: str) -> list[Manifest]:
-        """Return all pods: for the 30 seconds in which one ends, the node has less room for the others."""
+        """Return all pods. A terminating pod uses node capacity for 30 seconds."""
         path = f"/api/v1/namespaces/{self._namespace}/pods"
         return list(self._client.list(path, labels=f"serving.knative.dev/service={name}")["items"])
 
 
-def _soon_at_rest(service: Manifest) -> Manifest:
-    """Let Knative remove the pods after 6 seconds, its minimum. How they start stays as it is."""
+def _with_fast_scale_down(service: Manifest) -> Manifest:
+    """Let Knative remove idle pods after 6 seconds, its minimum. Startup is not affected."""
     annotations = service["spec"]["template"]["metadata"].setdefault("annotations", {})
     annotations |= {"autoscaling.knative.dev/window": "6s", "autoscaling.knative.dev/scale-down-delay": "0s"}
     return service
 
 
-def lay_out(folder: Path) -> dict[str, Path]:
-    """Write the build contexts, as the service makes them, and that of the plain server."""
+def write_contexts(folder: Path) -> dict[str, Path]:
+    """Write the functions' build contexts as the control plane does, and the plain server's."""
     for language, files in CODE.items():
         code = in_memory(files)
         tools = Toolchain(
             base_image=f"localhost/tests/{language}", run_image="localhost/tests/python", runtime=language
         )
         wrapper = preparation.read_wrapper(ROOT / "runtimes" / language / "wrapper")
-        made = build_context.assemble(
+        context = build_context.assemble(
             code, build_context.Runtime(wrapper=wrapper, tools=tools), build_context.detect(code)
         )
-        with made.archive as archive, tarfile.open(fileobj=archive) as tar:
+        with context.archive as archive, tarfile.open(fileobj=archive) as tar:
             tar.extractall(folder / language, filter="data")
     (folder / PLAIN).mkdir(parents=True)
     (folder / PLAIN / "Dockerfile").write_text(_SERVER)
@@ -153,27 +153,27 @@ def lay_out(folder: Path) -> dict[str, Path]:
 
 
 def measure(rounds: int) -> dict[str, Any]:
-    """Return the medians of the first answers, and how much more functions take than the plain server."""
+    """Return the median cold starts, and each function's overhead over the plain server."""
     with tempfile.TemporaryDirectory(prefix="bench-serving-") as folder, cluster(serving=True) as target:
         bench = Bench(target)
         builder = Builder(Path(folder), os.environ.get("NODE_REGISTRY", "10.200.0.1:5000"))
         try:
-            bench.deploy(images := builder.functions(lay_out(Path(folder) / "contexts")))
-            turns = [
+            bench.deploy(images := builder.functions(write_contexts(Path(folder) / "contexts")))
+            orders = [
                 [*images][number % len(images) :] + [*images][: number % len(images)]
                 for number in range(rounds)
             ]
-            found = [{name: bench.first_answer(name) for name in turn} for turn in turns]
+            samples = [{name: bench.measure_cold_start(name) for name in order} for order in orders]
         finally:
             builder.unpush()
-    medians = {name: statistics.median(each[name] for each in found) for name in images}
+    medians = {name: statistics.median(sample[name] for sample in samples) for name in images}
     return {
         "rounds": rounds,
-        **{f"{name}_ms": round(each) for name, each in medians.items()},
+        **{f"{name}_ms": round(median) for name, median in medians.items()},
         **{f"{name}_more_ms": round(medians[name] - medians[PLAIN]) for name in CODE},
-        "all_ms": {name: " ".join(str(round(each[name])) for each in found) for name in images},
+        "all_ms": {name: " ".join(str(round(sample[name])) for sample in samples) for name in images},
     }
 
 
 if __name__ == "__main__":
-    publish("serving", measure(options(__doc__, rounds=(12, "first answers of each")).rounds), AIMS)
+    publish("serving", measure(options(__doc__, rounds=(12, "first answers of each")).rounds), TARGETS)

@@ -1,4 +1,4 @@
-"""`make bench-trials`: how often unchanged code raises an alarm, and what keeping calls costs a call."""
+"""`make bench-trials`: false alarms of replay tests, and the cost of invocation history."""
 
 import collections
 import contextlib
@@ -8,14 +8,14 @@ from pathlib import Path
 
 from benchmarks import turns
 from benchmarks.measure import publish
-from benchmarks.runtimes import wrapped
+from benchmarks.runtimes import prepare_wrapper
 from components.manifests.kept_calls import VARIABLE, Keeping
 from tests.runtimes.toolchains import toolchains
 from tests.trials.shop import bank, orders
 from tests.trials.workbench import Workbench, verdict
 
 TRIALS = 300
-UNSTEADY = (
+NONDETERMINISTIC = (
     "session",
     "ticket",
     "news",
@@ -27,35 +27,41 @@ UNSTEADY = (
     "shop-js",
     "shop-go",
 )
-"""Functions with ids, times, chance, memory or requests in their answers."""
+"""Functions whose responses depend on IDs, time, randomness, state or outgoing requests."""
 
 
 def false_alarms(work: Path) -> dict[str, int]:
-    """Try functions against themselves; return how many trials ended how."""
+    """Replay functions against themselves, and count the outcomes."""
     with bank() as server, contextlib.closing(Workbench(work, server.url)) as bench:
-        names = [name for name in UNSTEADY if not bench.missing(name)]
+        names = [name for name in NONDETERMINISTIC if not bench.missing(name)]
         calls = {name: bench.kept(name, orders(100), Keeping(requests=True)) for name in names}
-        found: collections.Counter[str] = collections.Counter()
+        counts: collections.Counter[str] = collections.Counter()
         for number in range(TRIALS):
             name = names[number % len(names)]
-            said = verdict(bench.report(name, calls[name]))
-            found[said if said == "same" else f"{said} ({name})"] += 1
-        return found
+            outcome = verdict(bench.report(name, calls[name]))
+            counts[outcome if outcome == "same" else f"{outcome} ({name})"] += 1
+        return counts
 
 
 def costs_us(work: Path) -> dict[str, float]:
-    """Return the CPU time that a call of a busy function takes more if calls are kept, by language."""
-    found = {}
-    with turns.one_core(), turns.reader_of_logs() as log:
+    """Return the extra CPU time per invocation of a busy function with history, by language."""
+    costs = {}
+    with turns.one_core(), turns.log_pipe() as log:
         for language, runtime in toolchains(work).items():
             if not runtime.missing():
                 sides = {"kept": {"K_REVISION": "r"}, "not": {"K_REVISION": "r", VARIABLE: "false"}}
-                took = turns.calls(
-                    {side: wrapped(runtime, log, None, **said) for side, said in sides.items()}, 1
+                results = turns.measure_calls(
+                    {
+                        side: prepare_wrapper(runtime, log, None, **variables)
+                        for side, variables in sides.items()
+                    },
+                    1,
                 )
-                rounds = zip(took["kept"].cpu_us, took["not"].cpu_us, strict=True)
-                found[language] = round(statistics.median(kept - without for kept, without in rounds), 1)
-    return found
+                rounds = zip(results["kept"].cpu_us, results["not"].cpu_us, strict=True)
+                costs[language] = round(
+                    statistics.median(with_history - without for with_history, without in rounds), 1
+                )
+    return costs
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""Servers that take turns within one run, so that what else the machine does falls on all of them.
+"""Measures servers in alternating rounds, so that background load affects them equally.
 
-What counts is the CPU time of a server and its child processes, of which other work takes nothing.
+The metric is the CPU time of a server and its child processes.
 """
 
 import contextlib
@@ -22,10 +22,10 @@ from emulator.ports import free_port
 
 ROUNDS = 120
 REQUESTS = 160
-"""Requests of one round: short, so that some rounds meet nothing else that the machine does."""
+"""Requests per round. Rounds are short, so that some are free of background load."""
 WARM_UPS = 20
 QUIET = 0.1
-"""Share of the starts that count: the quickest ones."""
+"""The fraction of the fastest starts that is used."""
 STARTS = 20
 
 _BODY = json.dumps({"contextId": "c", "parameters": {"blockId": "999999", "logIndices": [0]}}).encode()
@@ -37,49 +37,49 @@ EVENT = (
 PAGE = b"GET / HTTP/1.1\r\nHost: acme-p1.fn.example.com\r\nX-Forwarded-For: 192.0.2.1\r\nAccept: */*\r\n\r\n"
 """A request from the internet."""
 _CPU_CLOCK = 2
-"""Linux numbers the clock of a process's CPU time by its inverted id, and the kind in three bits."""
+"""Linux derives a process's CPU clock ID from its inverted PID and a three-bit clock type."""
 
 Start = Callable[[int], subprocess.Popen[str]]
 """Starts a server on a port."""
 
 
 class Client:
-    """Some connections, a call on each at one time; no library, so that what is measured is the server."""
+    """A minimal HTTP client with one request in flight per connection."""
 
     def __init__(self, port: int, connections: int = 1, request: bytes = EVENT) -> None:
         self._request = request
         self._sockets = [
             socket.create_connection(("127.0.0.1", port), timeout=20) for _ in range(connections)
         ]
-        for each in self._sockets:
-            each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for connection in self._sockets:
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def call(self, count: int = 1) -> None:
-        """Ask on every connection, read the whole answers; again, until at least `count` calls."""
+        """Send a request on every connection and read the responses, at least `count` in total."""
         for _ in range(-(-count // len(self._sockets))):
-            for each in self._sockets:
-                each.sendall(self._request)
-            for each in self._sockets:
-                _read_answer(each)
+            for connection in self._sockets:
+                connection.sendall(self._request)
+            for connection in self._sockets:
+                _read_response(connection)
 
     def close(self) -> None:
         """Close the connections."""
-        for each in self._sockets:
-            each.close()
+        for connection in self._sockets:
+            connection.close()
 
 
-def _read_answer(connection: socket.socket) -> None:
-    answer = connection.recv(65536)
-    while not _is_whole(answer):
+def _read_response(connection: socket.socket) -> None:
+    response = connection.recv(65536)
+    while not _is_complete(response):
         piece = connection.recv(65536)
         if not piece:
-            raise ConnectionResetError(f"the answer ended early: {answer!r}")
-        answer += piece
-    assert answer.startswith(b"HTTP/1.1 200"), answer
+            raise ConnectionResetError(f"the answer ended early: {response!r}")
+        response += piece
+    assert response.startswith(b"HTTP/1.1 200"), response
 
 
-def _is_whole(answer: bytes) -> bool:
-    head, end, body = answer.partition(b"\r\n\r\n")
+def _is_complete(response: bytes) -> bool:
+    head, end, body = response.partition(b"\r\n\r\n")
     if not end:
         return False
     _, _, rest = head.lower().partition(b"content-length:")
@@ -88,9 +88,9 @@ def _is_whole(answer: bytes) -> bool:
 
 @contextlib.contextmanager
 def one_core() -> Iterator[None]:
-    """Keep this process and those that it starts on one core.
+    """Pin this process and its children to one core.
 
-    Waking a process on another core costs as much as a call, and where the scheduler puts whom is chance.
+    Waking a process on another core costs as much as an invocation, and the scheduler's placement is random.
     """
     cores = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {max(cores)})
@@ -101,7 +101,7 @@ def one_core() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def reader_of_logs() -> Iterator[IO[bytes]]:
+def log_pipe() -> Iterator[IO[bytes]]:
     """A pipe that is read by another process, as a container's output is."""
     reader = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
     assert reader.stdin is not None
@@ -111,104 +111,105 @@ def reader_of_logs() -> Iterator[IO[bytes]]:
 
 @dataclass
 class Calls:
-    """What a server took for calls, by round, and holds after them."""
+    """A server's cost per invocation in each round, and its memory afterwards."""
 
     cpu_us: list[float] = field(default_factory=list)
     """CPU time for a call."""
     wall_us: list[float] = field(default_factory=list)
     memory_mib: float = 0.0
-    """What is its own, and its share of what others use as well."""
+    """Proportional set size."""
 
 
-def calls(
+def measure_calls(
     sides: Mapping[str, Start], connections: int, rounds: int = ROUNDS, request: bytes = EVENT
 ) -> dict[str, Calls]:
-    """Call every server, with so many calls at one time."""
-    found = {name: Calls() for name in sides}
+    """Invoke every server with this many concurrent connections."""
+    results = {name: Calls() for name in sides}
     with contextlib.ExitStack() as stack:
         running = {name: stack.enter_context(serving(start)) for name, start in sides.items()}
         for number in range(-WARM_UPS, rounds):
             for name, (process, port) in running.items():
-                # New connections: some servers close idle ones. What those cost falls on the calls before.
-                with contextlib.closing(connected(port, connections, request)) as client:
+                # Reconnect, because some servers close idle connections. The first, untimed batch absorbs the
+                # cost.
+                with contextlib.closing(connect(port, connections, request)) as client:
                     client.call(REQUESTS)
                     before, began = cpu_us(process.pid), time.perf_counter()
                     client.call(REQUESTS)
                     wall = time.perf_counter() - began
                     cpu = cpu_us(process.pid) - before
                 if number >= 0:
-                    found[name].wall_us.append(wall * 1e6 / REQUESTS)
-                    found[name].cpu_us.append(cpu / REQUESTS)
+                    results[name].wall_us.append(wall * 1e6 / REQUESTS)
+                    results[name].cpu_us.append(cpu / REQUESTS)
         for name, (process, _) in running.items():
-            found[name].memory_mib = _memory_mib(process.pid)
-    return found
+            results[name].memory_mib = _memory_mib(process.pid)
+    return results
 
 
-def ratio(mine: Sequence[float], others: Sequence[float]) -> float:
-    """The median of the rounds' ratios: the sides of one round met the same machine."""
-    return statistics.median(one / other for one, other in zip(mine, others, strict=True))
+def ratio(samples: Sequence[float], others: Sequence[float]) -> float:
+    """Return the median of the per-round ratios. Samples of one round share the same load."""
+    return statistics.median(value / other for value, other in zip(samples, others, strict=True))
 
 
 def cpu_us(pid: int) -> float:
     """CPU time so far of a process and its children, threads that have ended included."""
-    return sum(time.clock_gettime_ns(~each << 3 | _CPU_CLOCK) for each in _family(pid)) / 1000
+    return sum(time.clock_gettime_ns(~member << 3 | _CPU_CLOCK) for member in _process_tree(pid)) / 1000
 
 
-def _family(pid: int) -> list[int]:
-    """Return a process and all below it; psutil would look at every process of the machine."""
-    found = [pid]
+def _process_tree(pid: int) -> list[int]:
+    """Return a process and its descendants. psutil would scan every process on the machine."""
+    pids = [pid]
     for thread in Path(f"/proc/{pid}/task").glob("*/children"):
         with contextlib.suppress(OSError):  # a thread that has ended meanwhile
             for child in thread.read_text().split():
-                found += _family(int(child))
-    return found
+                pids += _process_tree(int(child))
+    return pids
 
 
 def _memory_mib(pid: int) -> float:
-    return sum(psutil.Process(each).memory_full_info().pss for each in _family(pid)) / 2**20
+    return sum(psutil.Process(member).memory_full_info().pss for member in _process_tree(pid)) / 2**20
 
 
 @dataclass
 class Starts:
-    """What a server took from its process's creation to its first answer, by start."""
+    """A server's cost from process creation to its first response, for each start."""
 
     wall_ms: list[float] = field(default_factory=list)
     cpu_ms: list[float] = field(default_factory=list)
 
     @property
     def quiet_ms(self) -> float:
-        """The time of the starts that met little else."""
+        """The median time of the starts with the least background load."""
         return statistics.median(sorted(self.wall_ms)[: int(len(self.wall_ms) * QUIET)])
 
 
-def starts(sides: Mapping[str, Start], count: int = STARTS) -> dict[str, Starts]:
-    """Start every server again and again."""
-    found = {name: Starts() for name in sides}
+def measure_starts(sides: Mapping[str, Start], count: int = STARTS) -> dict[str, Starts]:
+    """Start every server `count` times."""
+    results = {name: Starts() for name in sides}
     for _ in range(count):
         for name, start in sides.items():
             began = time.perf_counter()
-            with serving(start) as (process, port), contextlib.closing(connected(port)) as client:
+            with serving(start) as (process, port), contextlib.closing(connect(port)) as client:
                 client.call()
-                found[name].wall_ms.append((time.perf_counter() - began) * 1000)
-                found[name].cpu_ms.append(cpu_us(process.pid) / 1000)
-    return found
+                results[name].wall_ms.append((time.perf_counter() - began) * 1000)
+                results[name].cpu_ms.append(cpu_us(process.pid) / 1000)
+    return results
 
 
 @contextlib.contextmanager
 def serving(start: Start) -> Iterator[tuple[subprocess.Popen[str], int]]:
-    """Run a server until the block ends; gives its process and its port."""
+    """Run a server until the block ends. Yield its process and port."""
     port = free_port(0)
     process = start(port)
     try:
         yield process, port
     finally:
-        for each in reversed(_family(process.pid)):
+        for pid in reversed(_process_tree(process.pid)):
             with contextlib.suppress(ProcessLookupError):
-                os.kill(each, signal.SIGKILL)
+                os.kill(pid, signal.SIGKILL)
         process.wait()
 
 
-def connected(port: int, connections: int = 1, request: bytes = EVENT) -> Client:
+def connect(port: int, connections: int = 1, request: bytes = EVENT) -> Client:
     """Connect to a server as soon as it listens."""
     deadline = time.monotonic() + 20
     while True:

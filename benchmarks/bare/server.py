@@ -1,8 +1,8 @@
-"""A function by hand: what the wrapper is measured against, in Python's own HTTP server.
+"""A baseline function on Python's built-in HTTP server, for comparison with the wrapper.
 
-It reads the same event and, without ANSWER=least, answers the same bytes as the wrapper does; it has no log,
-no metrics, no trace, no time limit, no classes of errors, no checks of the event, no limits of sizes, and no
-drain. With ANSWER=least it answers the data alone.
+It reads the same event and returns the same bytes as the wrapper. It has no logging, metrics, tracing,
+timeout, error classes, event validation, size limits or graceful shutdown. With ANSWER=least it returns only
+the data.
 """
 
 import json
@@ -13,26 +13,26 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 NAME, NAMESPACE = os.environ["FUNCTION_NAME"], os.environ["FUNCTION_NAMESPACE"]
-LEAST = os.environ.get("ANSWER") == "least"
+DATA_ONLY = os.environ.get("ANSWER") == "least"
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Answers a POST with the data that it brings."""
+    """Echoes the data of a POST request."""
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     wbufsize = 65536  # head and body in one write
 
     def do_POST(self) -> None:
-        """Answer."""
+        """Handle an invocation."""
         data = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         began = time.monotonic()
         result = {"data": data}
-        body = result if LEAST else self._envelope(result, time.monotonic() - began)
+        body = result if DATA_ONLY else self._envelope(result, time.monotonic() - began)
         encoded = json.dumps(body).encode()
         self.send_response_only(200)
         self.send_header("Content-Type", "application/json")
-        for name, value in () if LEAST else self._attributes():
+        for name, value in () if DATA_ONLY else self._attributes():
             self.send_header(name, value)
         self.send_header("Content-Length", str(len(encoded)))
         self.end_headers()
@@ -63,11 +63,11 @@ class Handler(BaseHTTPRequestHandler):
         )
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Say nothing."""
+        """Suppress the access log."""
 
 
 class Server(ThreadingHTTPServer):
-    """Takes many connections at once, as the wrapper does."""
+    """Accepts many connections at once, like the wrapper."""
 
     request_queue_size = 512
 

@@ -1,4 +1,4 @@
-"""What the wrapper answers, for functions that make it themselves: a response event."""
+"""Builds the wrapper's response event, for functions that run on other frameworks."""
 
 import os
 import time
@@ -9,7 +9,7 @@ NAME, NAMESPACE = os.environ["FUNCTION_NAME"], os.environ["FUNCTION_NAMESPACE"]
 
 
 def handler(data: Any) -> Any:
-    """Be the function that is called."""
+    """Echo the data."""
     return {"data": data}
 
 

@@ -1,4 +1,4 @@
-"""A function for functions-framework. Its own functions of events answer nothing, so this one is of HTTP."""
+"""An HTTP function for functions-framework, whose event functions cannot return a response."""
 
 import functions_framework
 from answers import answer
@@ -8,7 +8,7 @@ from flask import Request
 
 @functions_framework.http
 def handle(request: Request) -> tuple[bytes, int, dict[str, str]]:
-    """Answer an event with an event."""
+    """Respond to an event with an event."""
     event = from_http(request.headers, request.get_data())
     headers, body = to_binary(CloudEvent(*answer(event["id"], event.data)))
     return body, 200, headers
@@ -16,5 +16,5 @@ def handle(request: Request) -> tuple[bytes, int, dict[str, str]]:
 
 @functions_framework.http
 def greet(_request: Request) -> str:
-    """Answer a request of the web."""
+    """Respond to a web request."""
     return "Hello"

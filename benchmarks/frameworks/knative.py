@@ -1,4 +1,4 @@
-"""A function of events, or of the web, for Knative's func, and what `func` adds to start it."""
+"""An event or web function for Knative's func, with the startup code that `func` adds."""
 
 import os
 from typing import Any
@@ -9,7 +9,7 @@ from func_python.cloudevent import serve
 
 
 async def handle(scope: dict[str, Any], receive: Any, send: Any) -> None:
-    """Answer an event with an event."""
+    """Respond to an event with an event."""
     event = scope["event"]
     await send.binary(CloudEvent(*answer(event.get_id(), event.get_data())))
 
@@ -18,7 +18,7 @@ if __name__ == "__main__" and os.environ["FUNCTION_TARGET"] == "greet":
     from func_python import http
     from parser import handler
 
-    handler.__name__ = "handle"  # what `func` knows a function by
+    handler.__name__ = "handle"  # `func` looks up the function by this name
     http.serve(handler)
 elif __name__ == "__main__":
     serve(handle)

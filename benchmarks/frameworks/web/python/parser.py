@@ -1,4 +1,4 @@
-"""A web function by ASGI, which Knative's func takes as it is."""
+"""An ASGI web function, which Knative's func runs unchanged."""
 
 from typing import Any
 
