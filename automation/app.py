@@ -295,7 +295,7 @@ class Automation:
         pods = await self._readers.run(lambda: self.deps.pod_logs.pods(None, address))
         return any(
             FunctionId.from_labels(pod).third_party_id == third_party_id
-            and FUNCTIONS in function_connections.named(pod["metadata"]["labels"])
+            and FUNCTIONS in function_connections.names_from_labels(pod["metadata"]["labels"])
             for pod in pods
         )
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from benchmarks import turns
 from benchmarks.measure import publish
 from benchmarks.runtimes import prepare_wrapper
-from components.manifests.kept_calls import VARIABLE, Keeping
+from components.manifests.kept_calls import VARIABLE, HistorySettings
 from tests.runtimes.toolchains import toolchains
 from tests.trials.shop import bank, orders
 from tests.trials.workbench import Workbench, verdict
@@ -34,7 +34,7 @@ def false_alarms(work: Path) -> dict[str, int]:
     """Replay functions against themselves, and count the outcomes."""
     with bank() as server, contextlib.closing(Workbench(work, server.url)) as bench:
         names = [name for name in NONDETERMINISTIC if not bench.missing(name)]
-        calls = {name: bench.kept(name, orders(100), Keeping(requests=True)) for name in names}
+        calls = {name: bench.kept(name, orders(100), HistorySettings(requests=True)) for name in names}
         counts: collections.Counter[str] = collections.Counter()
         for number in range(TRIALS):
             name = names[number % len(names)]

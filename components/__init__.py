@@ -1,28 +1,28 @@
-"""Pulumi components of the platform and its functions, one per file. `manifests` has the pure planners.
+"""Pulumi components of the platform and its functions. `manifests` has the pure builders.
 
-  naming      names derived from the ids of environments and functions (pure)
-  settings    the platform's stack configuration, typed and validated (a package)
-  component_args  maps the configuration to the arguments of each component (pure)
-  platform    Platform: all objects of an environment, composed of:
-  namespace   PlatformNamespace: the namespace with its pod security level
-  storage     Storage: the buckets of code, contexts and states; of
-  bucket      Bucket: one S3 bucket with its policies
-  registry    Registry: repositories, or credentials for another registry; of
-  repository  Repository: one ECR repository with its lifecycle
-  roles       Roles: IAM roles of service accounts
-  dependencies  Dependencies: Knative, certificates, RabbitMQ with its queues, stored Secrets
-  access      Access: service accounts, Roles, the storage's Secret
-  quotas      Quotas: ResourceQuota and LimitRange
-  network     Network: NetworkPolicies
-  admission   Admission: ValidatingAdmissionPolicies
-  gitops      Gitops: Flux's Receivers, alerts and account
-  broker      Broker: the Broker and the automation service's Triggers
-  observability  Observability: monitors, rules, dashboards
-  function    FunctionComponent: a function's account, configuration, Knative Service and Trigger
-  build       BuildComponent: the Kaniko Job with its monitor
+  naming          names derived from the IDs of environments and functions (pure)
+  settings        the platform's stack configuration, typed and validated
+  component_args  maps the configuration to each component's arguments (pure)
+  platform        Platform: all objects of an environment, composed of the following
+  namespace       PlatformNamespace: the namespace with its Pod Security level
+  storage         Storage: the buckets for code, build contexts and state
+  bucket          Bucket: one S3 bucket with its policies
+  registry        Registry: repositories, or credentials for another registry
+  repository      Repository: one ECR repository with its lifecycle policy
+  roles           Roles: IAM roles of service accounts
+  dependencies    Dependencies: Knative, certificates, RabbitMQ and its queues, external Secrets
+  access          Access: service accounts, Roles and the storage Secret
+  quotas          Quotas: ResourceQuota and LimitRange
+  network         Network: NetworkPolicies
+  admission       Admission: ValidatingAdmissionPolicies
+  gitops          Gitops: Flux's Receivers, alerts and service account
+  broker          Broker: the Broker and the automation service's Triggers
+  observability   Observability: monitors, rules and dashboards
+  function        FunctionComponent: a function's account, configuration, Service and Trigger
+  build           BuildComponent: the Kaniko Job with its monitor
 
-Modules are imported by name (`from components.function import FunctionComponent`). This file imports
-none of them, so the pure ones can be used without loading the Pulumi SDK.
+Import modules by name (`from components.function import FunctionComponent`). This file imports none of them,
+so the pure ones can be used without loading the Pulumi SDK.
 """
 
 from components import earlier_names

@@ -63,12 +63,12 @@ class Access(BaseComponent):
             self._add(f"{part}-role", manifests.role(account, namespace, rules, component=part))
             self._add(f"{part}-binding", manifests.role_binding(account, namespace, component=part))
         self.secret_versions: dict[str, pulumi.Output[str]] = {}
-        """Texts that change with the Secrets that are made here, by the Secret's name."""
+        """Version strings of the Secrets created here, by name. A version changes with its Secret."""
         if args.access_key_id:
             keys = {
                 kaniko.ACCESS_KEY_ID: args.access_key_id,
                 kaniko.SECRET_ACCESS_KEY: pulumi.Output.secret(args.secret_access_key),
             }
-            made = self._add("storage", metadata.secret(kaniko.STORAGE_SECRET, namespace, "storage", keys))
-            self.secret_versions[kaniko.STORAGE_SECRET] = version(made)
+            secret = self._add("storage", metadata.secret(kaniko.STORAGE_SECRET, namespace, "storage", keys))
+            self.secret_versions[kaniko.STORAGE_SECRET] = version(secret)
         self._finish(build_account=manifests.BUILD_ACCOUNT, service_account=manifests.SERVICE_ACCOUNT)

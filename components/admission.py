@@ -31,12 +31,14 @@ class Admission(BaseComponent):
         super().__init__("Admission", name, opts)
         registries = (*args.allowed_registries, *(args.mesh.registries if args.mesh else ()))
         audience = args.mesh.audience if args.mesh else ""
-        planned = {
+        policies = {
             "functions": manifests.function_policy(f"{args.namespace}-functions", registries, audience),
             "builds": manifests.build_policy(f"{args.namespace}-builds", registries),
             "labels": manifests.label_policy(f"{args.namespace}-labels", args.namespace),
         }
-        for key, policy in planned.items():
-            made = self._add(f"{key}-policy", policy)
-            self._add(f"{key}-binding", manifests.binding(policy["metadata"]["name"], args.namespace), [made])
-        self._finish(policies=[policy["metadata"]["name"] for policy in planned.values()])
+        for key, policy in policies.items():
+            resource = self._add(f"{key}-policy", policy)
+            self._add(
+                f"{key}-binding", manifests.binding(policy["metadata"]["name"], args.namespace), [resource]
+            )
+        self._finish(policies=[policy["metadata"]["name"] for policy in policies.values()])

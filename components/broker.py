@@ -12,9 +12,9 @@ from components.manifests import broker as manifests
 from components.manifests.dead_letters import NAME as HANDLER
 from components.manifests.dead_letters import refused_trigger
 from components.manifests.metadata import Manifest, platform_labels
-from components.manifests.schedule import OURS, PING
+from components.manifests.schedule import PING, SCHEDULE_EXTENSION
 from components.manifests.service import foreign_events_url
-from components.manifests.trigger import IDLE_DISPATCHER, PATIENT, sink, trigger
+from components.manifests.trigger import IDLE_DISPATCHER, LONG_RETRY_DELIVERY, sink, trigger
 from components.naming import FOREIGN_EVENTS_TRIGGER, event_trigger_name
 
 
@@ -33,9 +33,9 @@ class BrokerArgs:
     subscriber_service: str = "knative-lambda-builder"
     """The automation service's Service in this namespace, used without a URL."""
     foreign_events_uri: str = ""
-    """URL of the automation service for events that functions take.
+    """URL of the automation service for custom events.
 
-    Empty: a path of `subscriber_uri`, without that the port of `subscriber_service` for the Broker alone.
+    Empty: a path under `subscriber_uri`, or else the Broker-only port of `subscriber_service`.
     """
     dead_letter_uri: str = ""
     """URL for undeliverable events. Empty: the dead letter handler's Service in this namespace."""
@@ -55,31 +55,31 @@ class Broker(BaseComponent):
             broker, namespace, cluster=args.rabbitmq_cluster, cluster_namespace=args.rabbitmq_namespace
         )
         dead_letters = sink(namespace, uri=args.dead_letter_uri, service=HANDLER)
-        planned = manifests.broker(broker, namespace, config=broker, dead_letters=dead_letters)
-        made = self._add("broker", planned, [self._add("config", config, self._awaited)])
-        self._add_all(_triggers(args), [made])
+        manifest = manifests.broker(broker, namespace, config=broker, dead_letters=dead_letters)
+        resource = self._add("broker", manifest, [self._add("config", config, self._awaited)])
+        self._add_all(_triggers(args), [resource])
         self._finish(broker_name=broker)
 
 
 def _triggers(args: BrokerArgs) -> dict[str, Manifest]:
-    """Return a Trigger for each event type, and one for all events: functions may take any of them."""
+    """Return a Trigger for each event type, and an unfiltered one for custom events."""
     broker, namespace = args.broker_name, args.namespace
-    ours = partial(trigger, namespace=namespace, labels=platform_labels("trigger"), broker=broker)
-    found = {
-        f"{event_type}-trigger": ours(
+    platform_trigger = partial(trigger, namespace=namespace, labels=platform_labels("trigger"), broker=broker)
+    triggers = {
+        f"{event_type}-trigger": platform_trigger(
             name=event_trigger_name(event_type),
-            attributes={"type": event_type, **(OURS if event_type == PING else {})},
+            attributes={"type": event_type, **(SCHEDULE_EXTENSION if event_type == PING else {})},
             subscriber=sink(namespace, uri=args.subscriber_uri, service=args.subscriber_service),
             dispatcher=IDLE_DISPATCHER,
         )
         for event_type in args.event_types
     }
-    elsewhere = args.subscriber_uri and urljoin(args.subscriber_uri, FOREIGN_EVENTS_PATH)
-    here = pulumi.Output.from_input(namespace).apply(
+    external_url = args.subscriber_uri and urljoin(args.subscriber_uri, FOREIGN_EVENTS_PATH)
+    in_cluster_url = pulumi.Output.from_input(namespace).apply(
         partial(foreign_events_url, name=args.subscriber_service)
     )
-    subscriber = {"uri": args.foreign_events_uri or elsewhere or here}
-    found["foreign-events-trigger"] = ours(
-        name=FOREIGN_EVENTS_TRIGGER, attributes=None, subscriber=subscriber, delivery=PATIENT
+    subscriber = {"uri": args.foreign_events_uri or external_url or in_cluster_url}
+    triggers["foreign-events-trigger"] = platform_trigger(
+        name=FOREIGN_EVENTS_TRIGGER, attributes=None, subscriber=subscriber, delivery=LONG_RETRY_DELIVERY
     )
-    return found | ({"refused-trigger": refused_trigger(broker, namespace)} if args.keeps_refused else {})
+    return triggers | ({"refused-trigger": refused_trigger(broker, namespace)} if args.keeps_refused else {})

@@ -11,7 +11,7 @@ from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
 from components.manifests.metadata import Manifest
 
-_OLDEST_TLS: Final = 1.2
+_MIN_TLS_VERSION: Final = 1.2
 _PUBLIC_ACCESS: Final = (
     "block_public_acls",
     "block_public_policy",
@@ -54,7 +54,7 @@ class Bucket(BaseComponent):
     def __init__(self, name: str, args: BucketArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Bucket", name, opts)
         region = args.cloud.region
-        made = s3.Bucket(
+        bucket = s3.Bucket(
             f"{name}-bucket",
             bucket=args.bucket,
             region=region,
@@ -64,7 +64,7 @@ class Bucket(BaseComponent):
 
         def setting(kind: Any, part: str, *after: pulumi.Resource, **inputs: Any) -> Any:
             return kind(
-                f"{name}-{part}", bucket=made.bucket, region=region, **inputs, opts=self._child(after)
+                f"{name}-{part}", bucket=bucket.bucket, region=region, **inputs, opts=self._child(after)
             )
 
         owner = {"object_ownership": "BucketOwnerEnforced"}
@@ -86,8 +86,8 @@ class Bucket(BaseComponent):
             setting(s3.BucketLifecycleConfiguration, "lifecycle", versioning, rules=rules),
         ]
         # A URN resolves when its resource is created, as an id does, but a preview knows it too.
-        ready = pulumi.Output.all(made.bucket, *(each.urn for each in settings))
-        self._finish(bucket=ready.apply(lambda values: str(values[0])), arn=made.arn)
+        ready = pulumi.Output.all(bucket.bucket, *(resource.urn for resource in settings))
+        self._finish(bucket=ready.apply(lambda values: str(values[0])), arn=bucket.arn)
 
 
 def tls_only(bucket_arn: str) -> Manifest:
@@ -99,7 +99,7 @@ def tls_only(bucket_arn: str) -> Manifest:
     denied = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": resources}
     statements = [
         {"Sid": "WithoutTls", **denied, "Condition": {"Bool": {"aws:SecureTransport": "false"}}},
-        {"Sid": "OldTls", **denied, "Condition": {"NumericLessThan": {"s3:TlsVersion": _OLDEST_TLS}}},
+        {"Sid": "OldTls", **denied, "Condition": {"NumericLessThan": {"s3:TlsVersion": _MIN_TLS_VERSION}}},
     ]
     return {"Version": "2012-10-17", "Statement": statements}
 
@@ -118,14 +118,11 @@ def encryption_rule(kms_key_arn: str) -> Manifest:
 def lifecycle_rules(
     expire_days: int, noncurrent_days: int, prefixes: tuple[str, ...] = ("",), busy_prefix: str = ""
 ) -> list[Manifest]:
-    """Return the lifecycle rules for objects and for their old versions. 0 days: objects are kept.
+    """Return the lifecycle rules for objects and their old versions. 0 days: objects are kept.
 
-    Only objects below one of `prefixes` expire. A rule of S3 has at most one prefix.
-
-    Old versions below `busy_prefix` are kept for a day only: S3 passes them in each listing.
-
-    Delete markers would slow down the listings of a versioned bucket, so a rule removes them. A rule
-    that expires all objects by age does so by itself.
+    Only objects under one of `prefixes` expire. An S3 rule has at most one prefix. Old versions under
+    `busy_prefix` are kept for one day only, because they slow down each listing. Delete markers also slow
+    down listings, so a rule removes them. That rule is not needed if all objects expire by age.
     """
     rules: list[Manifest] = []
 

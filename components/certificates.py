@@ -48,18 +48,24 @@ class Certificates(BaseComponent):
         super().__init__("Certificates", name, opts)
         issuer, after = args.issuer or args.namespace_name, []
         if not args.issuer:
-            root, own, place = f"{issuer}-root", f"{issuer}-authority", args.authority_namespace
-            made = self._add("root", manifests.self_signed(root, place))
-            made = self._add("authority", manifests.authority(own, place, issuer=root), [made])
-            after = [self._add("issuer", manifests.cluster_issuer(issuer, secret=own), [made])]
+            root, authority, authority_namespace = (
+                f"{issuer}-root",
+                f"{issuer}-authority",
+                args.authority_namespace,
+            )
+            previous = self._add("root", manifests.self_signed(root, authority_namespace))
+            previous = self._add(
+                "authority", manifests.authority(authority, authority_namespace, issuer=root), [previous]
+            )
+            after = [self._add("issuer", manifests.cluster_issuer(issuer, secret=authority), [previous])]
 
         def leaf(
             part: str, secret: str, namespace: pulumi.Input[str], names: list[str], *usages: str
         ) -> None:
-            wanted = manifests.Leaf(
+            certificate = manifests.Leaf(
                 name=secret, namespace=namespace, hosts=names, usages=usages, issuer=issuer
             )
-            self._add(part, manifests.leaf(wanted), after)
+            self._add(part, manifests.leaf(certificate), after)
 
         host = f"{service.NAME}.{args.namespace_name}.svc"
         leaf(

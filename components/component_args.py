@@ -1,7 +1,7 @@
 """Maps an environment's configuration to the arguments of its components.
 
-There is one function per component. An argument with the name of a setting is that setting, see `arguments`;
-only what follows from settings is written down. No resources are created here.
+There is one function per component. `arguments` copies each setting to the argument of the same name, so only
+derived values are listed. No resources are created here.
 """
 
 from dataclasses import dataclass
@@ -139,13 +139,13 @@ def service(
         broker_name=naming.broker_name(args.environment),
         registry=registry.address,
         pull_secret=_pull_secret(args) or registry.pull_secret,
-        registry_login=_login(args),
+        registry_login=_registry_login_secret(args),
         push_secret=PUSH_SECRET if args.secrets.holds(REGISTRY) else registry.push_secret,
         tls=args.tls.enabled,
         variables={
             **args.variables(),
-            "EMIT_EVENTS": ",".join(_emits(args)),
-            **_delivered_by(args),
+            "EMIT_EVENTS": ",".join(_emitted_categories(args)),
+            **_delivery_variables(args),
             # With this issuer Knative requests a certificate for each host, so a long host has never worked.
             **({"FUNCTION_LONG_HOSTS": args.functions.long_hosts or SHORTEN} if args.knative.issuer else {}),
             **({"FUNCTION_REPORT_REFUSED": "true"} if keeps_refused(args) else {}),
@@ -168,12 +168,12 @@ def service(
 
 
 def _management_url(args: PlatformSettings) -> str:
-    """Return the URL of RabbitMQ's management, which is for its operators alone."""
+    """Return the URL of RabbitMQ's management API, which only its operators may reach."""
     port = MANAGEMENT_TLS if args.tls.enabled else MANAGEMENT
     return f"http://{amqp_host(args.rabbitmq.cluster, args.rabbitmq.namespace)}:{port}"
 
 
-def _delivered_by(args: PlatformSettings) -> dict[str, str]:
+def _delivery_variables(args: PlatformSettings) -> dict[str, str]:
     """Return the service's variables for event delivery. A consumer stores rejected events itself."""
     if args.delivery.over_amqp:
         # Without a Broker, events go to the consumer. The service cannot derive that URL.
@@ -183,19 +183,19 @@ def _delivered_by(args: PlatformSettings) -> dict[str, str]:
 
 def broker_url(args: PlatformSettings) -> str:
     """Return the URL for events inside the cluster."""
-    found = args.delivery.broker_uri
+    configured_url = args.delivery.broker_uri
     if args.delivery.over_amqp:
-        return found or consumer_manifests.url(args.namespace)
-    return found or naming.broker_url(args.environment, args.namespace)
+        return configured_url or consumer_manifests.url(args.namespace)
+    return configured_url or naming.broker_url(args.environment, args.namespace)
 
 
-def _emits(args: PlatformSettings) -> tuple[str, ...]:
+def _emitted_categories(args: PlatformSettings) -> tuple[str, ...]:
     """Return the categories of published events.
 
     CDEvents are included if Flux's Receivers accept nothing else.
     """
-    wanted = args.gitops.enabled and args.gitops.receiver == flux.CDEVENTS
-    return tuple(dict.fromkeys((*args.delivery.emits, *([CDEVENTS] if wanted else []))))
+    needs_cdevents = args.gitops.enabled and args.gitops.receiver == flux.CDEVENTS
+    return tuple(dict.fromkeys((*args.delivery.emits, *([CDEVENTS] if needs_cdevents else []))))
 
 
 def event_types(args: PlatformSettings) -> tuple[str, ...]:
@@ -213,8 +213,8 @@ def keeps_refused(args: PlatformSettings) -> bool:
 
 def triggers(args: PlatformSettings) -> int:
     """Return the number of the platform's own Triggers."""
-    of_functions = 1  # brings all events that functions may take
-    return len(event_types(args)) + of_functions + args.gitops.triggers + keeps_refused(args)
+    custom_events = 1  # delivers all events that functions can subscribe to
+    return len(event_types(args)) + custom_events + args.gitops.triggers + keeps_refused(args)
 
 
 def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
@@ -272,16 +272,16 @@ def _amqp_program(
         "amqp_host": amqp_host(args.rabbitmq.cluster, args.rabbitmq.namespace),
         "amqp_port": amqp_port(args.tls.enabled),
         "tls_secret": tls_secret(args),
-        # RabbitMQ refuses a certificate that it cannot verify, and knows the environment's own authority.
+        # RabbitMQ rejects a certificate that it cannot verify. It trusts the environment's own CA.
         "shows_certificate": args.tls.client_certificates or (args.rabbitmq.managed and not args.tls.issuer),
         "pull_secret": _pull_secret(args),
     }
 
 
-def _login(args: PlatformSettings) -> str:
-    """Return the Secret with the service's own login: to read images, or to push them if it may."""
-    own = args.registry.push_config is not None or args.secrets.holds(REGISTRY)
-    return PUSH_SECRET if args.builds.by_service and own else _pull_secret(args)
+def _registry_login_secret(args: PlatformSettings) -> str:
+    """Return the Secret with which the control plane reads images, or pushes them if allowed."""
+    has_push_secret = args.registry.push_config is not None or args.secrets.holds(REGISTRY)
+    return PUSH_SECRET if args.builds.by_service and has_push_secret else _pull_secret(args)
 
 
 def _pull_secret(args: PlatformSettings) -> str:
@@ -292,7 +292,7 @@ def _pull_secret(args: PlatformSettings) -> str:
 def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArgs:
     """Return the arguments of Network."""
     delivery, functions = args.delivery, args.functions
-    # The namespace of a gateway on the internet has other pods too, such as those that get its certificates.
+    # The namespace of a public gateway also has other pods, such as those that obtain its certificates.
     gateway = GATEWAY_LABELS[args.knative.ingress] if functions.domain else {}
     sinks = (delivery.sink_uri, delivery.scheduler_uri, functions.prometheus_uri, functions.loki_uri)
     return arguments(

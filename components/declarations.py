@@ -1,4 +1,4 @@
-"""What a function's stack consists of, as data that is known before any of it exists."""
+"""Describes a function's stack as plain data, before any resource exists."""
 
 import functools
 import importlib.metadata
@@ -38,15 +38,15 @@ class Component:
 
 @dataclass(frozen=True, kw_only=True)
 class Program:
-    """A stack: `components.kubernetes_objects.declare` is the Pulumi program that declares the same."""
+    """A stack. `components.kubernetes_objects.declare` is the equivalent Pulumi program."""
 
     components: tuple[Component, ...] = ()
     outputs: Mapping[str, str] = field(default_factory=dict)
     """Known once all resources exist."""
     must_exist: tuple[str, ...] = ()
-    """Types of resources that the declaration follows from: one that is gone is not just created again."""
+    """Resource types that the declaration is derived from. A missing one is not simply recreated."""
     observed: tuple[str, ...] = ()
-    """Those of `must_exist` whose status the outputs record. They are checked even if they do not change."""
+    """The types in `must_exist` whose status is in the outputs. They are checked even if unchanged."""
 
 
 def kubernetes_resource(
@@ -59,8 +59,8 @@ def kubernetes_resource(
 ) -> Resource:
     """Return a Kubernetes object as data."""
     assert manifest["kind"] != "Secret", "a Secret declared as plain data would be stored unencrypted"
-    known = IMMUTABLE.get(kind_of(manifest))
-    assert not (known and known.loss), "rejecting a change requires a hook, which requires a program"
+    immutable = IMMUTABLE.get(kind_of(manifest))
+    assert not (immutable and immutable.loss), "rejecting a change requires a hook, which requires a program"
     return Resource(
         type=type_token(manifest["apiVersion"], manifest["kind"]),
         name=name,
@@ -68,8 +68,8 @@ def kubernetes_resource(
         version=sdk_version(),
         depends_on=depends_on,
         ignore_changes=ignore_changes,
-        replace_on_changes=known.fields if known else (),
-        delete_before_replace=True if known else delete_before_replace,
+        replace_on_changes=immutable.fields if immutable else (),
+        delete_before_replace=True if immutable else delete_before_replace,
     )
 
 

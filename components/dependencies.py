@@ -65,7 +65,7 @@ class Dependencies(BaseComponent):
                 node_selectors=bool(settings.functions.architecture),
             )
             Knative(f"{name}-knative", knative, self._child())
-        below = self._rabbitmq(name, settings, args.namespace)
+        prerequisites = self._create_rabbitmq(name, settings, args.namespace)
         topology = TopologyArgs(
             namespace=args.namespace,
             cluster=rabbitmq.cluster,
@@ -82,25 +82,33 @@ class Dependencies(BaseComponent):
                 rabbitmq_topology.users(topology),
                 rabbitmq_topology.connection(host, port, tls),
             )
-            planned = external_secrets.planned(secrets.stored, secrets.prefix, [*users], connection)
-            stored = arguments(ExternalSecretsArgs, secrets, namespace=args.namespace, secrets=tuple(planned))
-            below.append(ExternalSecrets(f"{name}-secrets", stored, self._child()))
-        rights = Topology(f"{name}-topology", topology, self._child(below))
+            stored_secrets = external_secrets.stored_secrets(
+                secrets.stored, secrets.prefix, [*users], connection
+            )
+            secrets_args = arguments(
+                ExternalSecretsArgs, secrets, namespace=args.namespace, secrets=tuple(stored_secrets)
+            )
+            prerequisites.append(ExternalSecrets(f"{name}-secrets", secrets_args, self._child()))
+        queues = Topology(f"{name}-topology", topology, self._child(prerequisites))
         self._finish(
             amqp_host=host,
             amqp_port=port,
-            amqp_handler_secret=rights.handler_secret,
-            amqp_consumer_secret=rights.consumer_secret,
-            amqp_publisher_secret=rights.publisher_secret,
+            amqp_handler_secret=queues.handler_secret,
+            amqp_consumer_secret=queues.consumer_secret,
+            amqp_publisher_secret=queues.publisher_secret,
             tls_secret=tls,
         )
 
-    def _rabbitmq(self, name: str, settings: PlatformSettings, namespace: Any) -> list[pulumi.Resource]:
+    def _create_rabbitmq(
+        self, name: str, settings: PlatformSettings, namespace: Any
+    ) -> list[pulumi.Resource]:
         """Create RabbitMQ and its certificates. Return the resources that its topology depends on."""
-        rabbitmq, space, below = settings.rabbitmq, None, list[pulumi.Resource]()
+        rabbitmq, rabbitmq_namespace, prerequisites = settings.rabbitmq, None, list[pulumi.Resource]()
         if rabbitmq.managed:
-            wanted = PlatformNamespaceArgs(namespace=rabbitmq.namespace)
-            space = PlatformNamespace(f"{name}-rabbitmq-space", wanted, self._child()).namespace
+            namespace_args = PlatformNamespaceArgs(namespace=rabbitmq.namespace)
+            rabbitmq_namespace = PlatformNamespace(
+                f"{name}-rabbitmq-space", namespace_args, self._child()
+            ).namespace
         if settings.tls.enabled:
             certificates = arguments(
                 CertificatesArgs,
@@ -109,17 +117,17 @@ class Dependencies(BaseComponent):
                 namespace_name=settings.namespace,
                 rabbitmq_cluster=rabbitmq.cluster,
                 rabbitmq_namespace=rabbitmq.namespace,
-                rabbitmq_space=space,
+                rabbitmq_space=rabbitmq_namespace,
                 rabbitmq_secret=tls_secret(settings),
             )
-            below.append(Certificates(f"{name}-certificates", certificates, self._child()))
+            prerequisites.append(Certificates(f"{name}-certificates", certificates, self._child()))
         if rabbitmq.managed:
             cluster = arguments(
                 RabbitmqArgs,
                 rabbitmq,
                 settings.neighbours,
                 settings.tls,
-                namespace=space,
+                namespace=rabbitmq_namespace,
                 namespace_name=rabbitmq.namespace,
                 size=SIZES[settings.environment],
                 client_namespace=settings.namespace,
@@ -127,8 +135,8 @@ class Dependencies(BaseComponent):
                 tls_secret=tls_secret(settings),
                 tls_only=settings.tls.only,
             )
-            below.append(Rabbitmq(f"{name}-rabbitmq", cluster, self._child([*below])))
-        return below
+            prerequisites.append(Rabbitmq(f"{name}-rabbitmq", cluster, self._child([*prerequisites])))
+        return prerequisites
 
 
 def tls_secret(settings: PlatformSettings) -> str:

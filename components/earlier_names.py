@@ -1,6 +1,6 @@
-"""Earlier names of modules, for programs of others: `from components.backing import Backing` still works.
+"""Keeps old module names importable, such as `from components.backing import Backing`.
 
-Our own code uses the present names. A file for each earlier one would be a further place to look in.
+Only external programs use the old names. One import hook replaces a stub file for each of them.
 """
 
 import importlib
@@ -64,7 +64,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
         for group in ("external_secrets", "knative", "namespaces", "rabbitmq", "secrets", "tls")
     },
 }
-"""Modules that now have what an earlier one had."""
+"""The modules that now contain the contents of each old module."""
 
 NAMES: Final[Mapping[str, str]] = {
     "backing.Backing": "Dependencies",
@@ -80,39 +80,39 @@ NAMES: Final[Mapping[str, str]] = {
     "mirrors.PROXY": "GO_PROXY",
     "mirrors.URL": "INDEX_URL",
 }
-"""Present names of what was called otherwise there."""
+"""The current names of renamed attributes."""
 
 
 class EarlierNames:
-    """Finds modules by their earlier names. importlib.abc, whose classes it could have, slows every start."""
+    """An import hook for old module names. It does not use importlib.abc, which slows startup."""
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Return how to load a module if it is one of MODULES."""
+        """Return a module spec if the module is in MODULES."""
         package, _, name = fullname.partition(".")
-        found = package == "components" and name in MODULES
-        return ModuleSpec(fullname, cast("Loader", self)) if found else None
+        is_old_name = package == "components" and name in MODULES
+        return ModuleSpec(fullname, cast("Loader", self)) if is_old_name else None
 
     def create_module(self, spec: ModuleSpec) -> None:
-        """Leave that to Python."""
+        """Use Python's default module creation."""
 
     def exec_module(self, module: ModuleType) -> None:
-        """Have the module look its names up when they are asked for."""
+        """Make the module resolve its attributes lazily."""
         earlier = module.__name__.removeprefix("components.")
 
         def find(name: str) -> Any:
-            for place in MODULES[earlier]:
-                found = importlib.import_module(f"components.{place}")
-                if hasattr(found, present := NAMES.get(f"{earlier}.{name}", name)):
-                    return getattr(found, present)
+            for target in MODULES[earlier]:
+                target_module = importlib.import_module(f"components.{target}")
+                if hasattr(target_module, current_name := NAMES.get(f"{earlier}.{name}", name)):
+                    return getattr(target_module, current_name)
             raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
         vars(module)["__getattr__"] = find
 
 
 def install() -> None:
-    """Have Python ask here for modules that it does not find otherwise."""
+    """Register the import hook, after Python's own finders."""
     # A program that is run again imports this package again.
-    sys.meta_path[:] = [each for each in sys.meta_path if type(each).__name__ != EarlierNames.__name__]
+    sys.meta_path[:] = [finder for finder in sys.meta_path if type(finder).__name__ != EarlierNames.__name__]
     sys.meta_path.append(EarlierNames())

@@ -5,6 +5,6 @@ from typing import Final
 EVENT_PATHS: Final = ("/", "/events", "/cloud-events", "/cloudevents", "/build")
 """Paths of the service that receive events, with the aliases that older senders use."""
 FOREIGN_EVENTS_PATH: Final = "/foreign-events"
-"""Path of the service that receives all events of the Broker, for functions that take them."""
+"""The path that receives all of the Broker's events and routes them to their subscribers."""
 START_EVENTS_PATH: Final = "/start-events"
-"""Path of the service that receives the events that name a durable function."""
+"""The path that receives the events addressed to a durable function."""

@@ -30,6 +30,6 @@ class ExternalSecrets(BaseComponent):
     ) -> None:
         super().__init__("ExternalSecrets", name, opts)
         for stored in args.secrets:
-            planned = external_secret(stored, args.namespace, store=args.store, store_kind=args.store_kind)
-            self._add(stored.name, planned)
+            manifest = external_secret(stored, args.namespace, store=args.store, store_kind=args.store_kind)
+            self._add(stored.name, manifest)
         self._finish(names=[stored.name for stored in args.secrets])

@@ -1,4 +1,4 @@
-"""The components of a function's stack, as data: a build, and what runs."""
+"""The components of a function's stack as data: the build and the running function."""
 
 from typing import Final
 
@@ -9,7 +9,7 @@ from components.manifests.function import FunctionArgs
 from components.manifests.kaniko import BuildArgs
 from components.manifests.schedule import ping_sources
 
-_BUT_ITS_TURN: Final = tuple(
+_SPEC_EXCEPT_SUSPEND: Final = tuple(
     f"spec.{key}"
     for key in (
         "template",
@@ -28,7 +28,7 @@ def build_component(name: str, args: BuildArgs) -> Component:
         f"{name}-job",
         kaniko.job(args),
         delete_before_replace=True,
-        ignore_changes=("metadata", "spec") if args.finished else _BUT_ITS_TURN if args.begun else (),
+        ignore_changes=("metadata", "spec") if args.finished else _SPEC_EXCEPT_SUSPEND if args.begun else (),
     )
     return Component(
         type="knative-lambda:components:BuildComponent",

@@ -1,7 +1,8 @@
-"""Fields that webhooks and controllers do not allow to change, by kind, and what becomes of a change.
+"""The fields that webhooks and controllers treat as immutable, by kind.
 
-It is ignored, replaces the object, or is refused. A preview shows the result, with every engine. Kubernetes'
-built-in kinds are not listed: their provider knows the fields and replaces the object.
+A change to such a field is ignored, replaces the object, or is rejected. A preview shows the result with
+every engine. Built-in Kubernetes kinds are not listed, because their provider knows the fields and replaces
+the object.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -32,7 +33,7 @@ class Immutable:
     source: str
     """Repository and file that enforce it."""
     loss: str = ""
-    """Data loss caused by a replacement. If set, the change is refused; otherwise the object is replaced."""
+    """Data loss caused by a replacement. If set, the change is rejected; otherwise the object is replaced."""
     kept: tuple[str, ...] = ()
     """Immutable fields whose later changes are ignored."""
 
@@ -42,7 +43,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
         fields=("spec",),
         source=f"{_BROKER}/broker_validation.go",
         loss="a replacement would have new queues and lose all queued events",
-        # `deadLetterSink` is not ignored: users set it, so its change must be refused with a message.
+        # `deadLetterSink` is not ignored: users set it, so a change must be rejected with a message.
         kept=tuple(f"spec.delivery.{key}" for key in ("backoffDelay", "backoffPolicy", "retry", "timeout")),
     ),
     "eventing.knative.dev/v1alpha1:RabbitmqBrokerConfig": Immutable(
@@ -114,34 +115,36 @@ def kind_of(manifest: Manifest) -> str:
 
 def immutability(name: str, manifest: Manifest) -> "pulumi.ResourceOptions | None":
     """Return the resource options for the immutable fields of a kind; None if it has none."""
-    import pulumi  # the service reads the table, and runs no program
+    import pulumi  # the control plane reads the table without running a Pulumi program
 
-    known = IMMUTABLE.get(kind_of(manifest))
-    if known is None:
+    immutable = IMMUTABLE.get(kind_of(manifest))
+    if immutable is None:
         return None
-    if not known.loss:
+    if not immutable.loss:
         # Object names are fixed, so the old object must be deleted first.
-        return pulumi.ResourceOptions(replace_on_changes=[*known.fields], delete_before_replace=True)
+        return pulumi.ResourceOptions(replace_on_changes=[*immutable.fields], delete_before_replace=True)
 
-    def refuse(args: pulumi.ResourceHookArgs) -> None:
-        changed = [*changes(args.old_inputs, args.new_inputs, known)]
+    def reject_change(args: pulumi.ResourceHookArgs) -> None:
+        changed = [*changes(args.old_inputs, args.new_inputs, immutable)]
         if changed:
-            raise ValueError(_refusal(manifest["kind"], args.id, changed, known))
+            raise ValueError(_rejection_message(manifest["kind"], args.id, changed, immutable))
 
-    hook = pulumi.ResourceHook(f"{name} cannot change", refuse, pulumi.ResourceHookOptions(on_dry_run=True))
+    hook = pulumi.ResourceHook(
+        f"{name} cannot change", reject_change, pulumi.ResourceHookOptions(on_dry_run=True)
+    )
     return pulumi.ResourceOptions(
-        ignore_changes=[*known.kept], hooks=pulumi.ResourceHookBinding(before_update=[hook])
+        ignore_changes=[*immutable.kept], hooks=pulumi.ResourceHookBinding(before_update=[hook])
     )
 
 
 def changes(old: Any, new: Any, known: Immutable) -> Iterator[str]:
     """Yield the immutable fields that differ between two versions of an object."""
     for path in _differences(old, new):
-        if path not in known.kept and any(_meet(path, field) for field in known.fields):
+        if path not in known.kept and any(_overlaps(path, field) for field in known.fields):
             yield path
 
 
-def _meet(path: str, field: str) -> bool:
+def _overlaps(path: str, field: str) -> bool:
     """Return whether one path contains the other."""
     return f"{path}.".startswith(f"{field}.") or f"{field}.".startswith(f"{path}.")
 
@@ -154,8 +157,8 @@ def _differences(old: Any, new: Any, path: str = "") -> Iterator[str]:
         return
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key in sorted(old.keys() | new.keys()):
-            below = f"{path}.{key}" if path else key
-            yield from _differences(old.get(key), new.get(key), below)
+            child_path = f"{path}.{key}" if path else key
+            yield from _differences(old.get(key), new.get(key), child_path)
     elif _is_list(old) and _is_list(new) and len(old) == len(new):
         if any(any(_differences(*pair, path)) for pair in zip(old, new, strict=True)):
             yield path
@@ -167,8 +170,8 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str)
 
 
-def _refusal(kind: str, id: str, changed: list[str], known: Immutable) -> str:
+def _rejection_message(kind: str, id: str, changed: list[str], immutable: Immutable) -> str:
     return (
-        f"{', '.join(changed)} of {kind} {id} cannot change in place ({known.source}), and {known.loss}; "
+        f"{', '.join(changed)} of {kind} {id} cannot change in place ({immutable.source}), and {immutable.loss}; "
         f"revert the change, or see {_GUIDE}"
     )

@@ -31,24 +31,27 @@ class KubernetesObject(pulumi.CustomResource):
 
     def __init__(self, name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> None:
         kind = (manifest["apiVersion"], manifest["kind"])
-        hidden = _SECRET_FIELDS if kind == ("v1", "Secret") else ()
+        secret_fields = _SECRET_FIELDS if kind == ("v1", "Secret") else ()
         props = {
-            key: pulumi.Output.secret(value) if key in hidden else value for key, value in manifest.items()
+            key: pulumi.Output.secret(value) if key in secret_fields else value
+            for key, value in manifest.items()
         }
-        own = pulumi.ResourceOptions(version=sdk_version(), additional_secret_outputs=[*hidden] or None)
-        opts = pulumi.ResourceOptions.merge(opts, own)
-        if stays := immutability(name, manifest):
-            opts = pulumi.ResourceOptions.merge(opts, stays)
+        defaults = pulumi.ResourceOptions(
+            version=sdk_version(), additional_secret_outputs=[*secret_fields] or None
+        )
+        opts = pulumi.ResourceOptions.merge(opts, defaults)
+        if immutable_options := immutability(name, manifest):
+            opts = pulumi.ResourceOptions.merge(opts, immutable_options)
         super().__init__(type_token(*kind), name, props, opts)
 
 
 class ExistingService(pulumi.CustomResource):
-    """A Service that is not the stack's, by its `{namespace}/{name}`. Each update reads it anew."""
+    """A Service outside the stack, identified by `{namespace}/{name}`. Each update reads it again."""
 
     spec: pulumi.Output[Any]
 
-    def __init__(self, name: str, place: str, opts: pulumi.ResourceOptions) -> None:
-        read = pulumi.ResourceOptions(id=place, version=sdk_version())
+    def __init__(self, name: str, service_id: str, opts: pulumi.ResourceOptions) -> None:
+        read = pulumi.ResourceOptions(id=service_id, version=sdk_version())
         opts = pulumi.ResourceOptions.merge(opts, read)
         super().__init__(type_token("v1", "Service"), name, {"spec": None}, opts)
 
@@ -59,9 +62,9 @@ def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOption
 
 
 def within(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> pulumi.ResourceOptions:
-    """Return options for a child that waits for what its component does, for components of others."""
-    waits: Any = opts.depends_on if opts and opts.depends_on else []
-    return pulumi.ResourceOptions(parent=component, depends_on=waits)
+    """Return options for a child that inherits its component's dependencies. For external use."""
+    dependencies: Any = opts.depends_on if opts and opts.depends_on else []
+    return pulumi.ResourceOptions(parent=component, depends_on=dependencies)
 
 
 class BaseComponent(pulumi.ComponentResource):
@@ -109,7 +112,7 @@ class DeclaredComponent(pulumi.ComponentResource):
                 delete_before_replace=resource.delete_before_replace,
             )
             created[resource.name] = KubernetesObject(resource.name, {**resource.inputs}, options)
-        self.created = pulumi.Output.all(*(each.id for each in created.values()))
+        self.created = pulumi.Output.all(*(resource.id for resource in created.values()))
         """Known once all resources exist."""
         outputs = _known_after(self.created, declared.outputs)
         self.__dict__.update(outputs)
@@ -124,7 +127,7 @@ def declare(program: Program) -> None:
 
 
 def declared_program(components: Sequence[Component], outputs: Mapping[str, str]) -> Callable[[], None]:
-    """Return `declare` as an inline program, for programs of others."""
+    """Return `declare` as an inline program. For external use."""
     return lambda: declare(Program(components=tuple(components), outputs=outputs))
 
 
@@ -138,12 +141,12 @@ def known_after(earlier: pulumi.Output[Any], value: str) -> pulumi.Output[str]:
     return earlier.apply(lambda _: value)
 
 
-def version(made: KubernetesObject) -> pulumi.Output[str]:
-    """Return a text that changes with each change of the object, and tells nothing of its content.
+def version(resource: KubernetesObject) -> pulumi.Output[str]:
+    """Return a string that changes with the object and reveals nothing about its content.
 
-    It is the API server's `resourceVersion`, which a preview does not know.
+    It is the API server's `resourceVersion`, which is unknown in a preview.
     """
-    return made.metadata.apply(lambda metadata: str(metadata.get("resourceVersion", "unknown")))
+    return resource.metadata.apply(lambda metadata: str(metadata.get("resourceVersion", "unknown")))
 
 
 def annotation(inputs: Any, name: str) -> str:

@@ -40,5 +40,5 @@ class PlatformNamespace(BaseComponent):
         metadata: Manifest = {"name": args.namespace, "labels": labels}
         if args.mesh and args.mesh.annotations:
             metadata["annotations"] = dict(args.mesh.annotations)
-        made = self._add("namespace", manifest_of("v1", "Namespace", metadata))
-        self._finish(namespace=made.metadata.apply(lambda meta: str(meta["name"])))
+        resource = self._add("namespace", manifest_of("v1", "Namespace", metadata))
+        self._finish(namespace=resource.metadata.apply(lambda meta: str(meta["name"])))

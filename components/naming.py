@@ -1,10 +1,10 @@
-"""Names of all objects. Pure.
+"""Pure functions that derive the names of all objects.
 
-Every id has a name, within the length limit, and no two functions share one. A function's name contains
-its ids where they fit. If two pairs of ids could result in the same text, the name ends with eight hex
-digits of the SHA-256 of the unchanged ids. That is so if ids were cleaned or cut, if the third party's
-id contains a hyphen, or if the text looks like one with a hash. Should two functions collide even so,
-the record in the stack names its owner, and the other function is refused.
+Every ID maps to a name within the length limit, and no two functions share one. A function's name contains
+its IDs if they fit. If two pairs of IDs could produce the same string, the name ends with eight hex digits of
+the SHA-256 of the original IDs. That is the case if IDs were sanitised or truncated, if the tenant ID
+contains a hyphen, or if the string looks as if it had a hash. If two functions still collide, the stack's
+record names its owner, and the other function is rejected.
 """
 
 import base64
@@ -13,7 +13,7 @@ import re
 from typing import Final
 
 FUNCTION: Final = "lambda-"
-"""Beginning of functions' names."""
+"""The prefix of function names."""
 MAX_LABEL: Final = 63
 """Maximum length of a DNS-1123 label and of a label value, in characters."""
 
@@ -25,11 +25,11 @@ MAX_CERTIFICATE_HOST: Final = 63
 _HOST_HASH_DIGITS: Final = 12
 
 SHARED: Final = "shared"
-"""A parser's code is in a place that all third parties build from, `source_prefix`."""
+"""A function's code is in the location that all tenants share, `source_prefix`."""
 OWN_FIRST: Final = "own-first"
-"""It is in the third party's own place, `own_source_prefix`, or else in the shared one."""
+"""The code is in the tenant's location, `own_source_prefix`, or else in the shared one."""
 OWN: Final = "own"
-"""It is in the third party's own place only."""
+"""The code is only in the tenant's location."""
 SOURCE_PLACES: Final = (SHARED, OWN_FIRST, OWN)
 
 _BUCKET: Final = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
@@ -52,36 +52,36 @@ _LOOKS_HASHED: Final = re.compile(rf"-[0-9a-f]{{{_HASH_DIGITS}}}$")
 _UNCLEAN: Final = re.compile(r"[^a-z0-9]+")
 
 EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
-"""Prefixes in the context bucket of what expires: contexts, builds, failed calls, log lines of functions."""
+"""Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
 
 DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
 
 
 def is_label_value(text: str) -> bool:
-    """Return whether a text is a label value of Kubernetes with 1 to 63 characters."""
+    """Return whether a string is a Kubernetes label value of 1 to 63 characters."""
     return _LABEL_VALUE.fullmatch(text) is not None
 
 
 def is_bucket(name: str) -> bool:
-    """Return whether a text is a bucket name by the rules of S3."""
+    """Return whether a string is a valid S3 bucket name."""
     return bool(_BUCKET.fullmatch(name)) and ".." not in name and not _IP_ADDRESS.fullmatch(name)
 
 
 def is_image(reference: str) -> bool:
-    """Return whether a text is an image reference of at most 512 characters."""
+    """Return whether a string is an image reference of at most 512 characters."""
     return len(reference) <= _MAX_IMAGE and _IMAGE.fullmatch(reference) is not None
 
 
 def digest(*parts: str) -> str:
-    """Return eight hex digits of a hash over several texts, including their boundaries."""
+    """Return eight hex digits of a hash over several strings, including their boundaries."""
     framed = b"".join(
         len(raw).to_bytes(8) + raw for raw in (part.encode("utf-8", "surrogatepass") for part in parts)
     )
     return hashlib.sha256(framed).hexdigest()[:_HASH_DIGITS]
 
 
-def cleaned(text: str, limit: int) -> str:
+def sanitize(text: str, limit: int) -> str:
     """Replace all but lower-case letters, digits and inner hyphens.
 
     The result is not empty and has at most `limit` characters.
@@ -90,12 +90,12 @@ def cleaned(text: str, limit: int) -> str:
 
 
 def _function_part(third_party_id: str, parser_id: str, limit: int) -> str:
-    """Return `{third party}-{parser}`, with a hash unless the text is unambiguous."""
+    """Return `{tenant}-{function}`, with a hash unless the string is unambiguous."""
     plain = f"{third_party_id}-{parser_id}"
     unambiguous = "-" not in third_party_id and not _LOOKS_HASHED.search(plain)
-    if unambiguous and len(plain) <= limit and cleaned(plain, limit) == plain:
+    if unambiguous and len(plain) <= limit and sanitize(plain, limit) == plain:
         return plain
-    third_party, parser = cleaned(third_party_id, _THIRD_PARTY_PART), cleaned(parser_id, _PARSER_PART)
+    third_party, parser = sanitize(third_party_id, _THIRD_PARTY_PART), sanitize(parser_id, _PARSER_PART)
     return f"{third_party}-{parser}-{digest(third_party_id, parser_id)}"
 
 
@@ -112,25 +112,25 @@ def public_host(function: str, domain: str, *, shorten: bool = False) -> str:
     60 bits and follows two hyphens, which no function name contains. So a tenant cannot pick a name that
     results in the host of another function.
     """
-    label, room = function.removeprefix(FUNCTION), MAX_CERTIFICATE_HOST - len(f".{domain}")
-    if not shorten or len(label) <= room or room < _HOST_HASH_DIGITS:
+    label, max_length = function.removeprefix(FUNCTION), MAX_CERTIFICATE_HOST - len(f".{domain}")
+    if not shorten or len(label) <= max_length or max_length < _HOST_HASH_DIGITS:
         return f"{label}.{domain}"
     hashed = base64.b32encode(hashlib.sha256(label.encode()).digest()).decode().lower()[:_HOST_HASH_DIGITS]
-    prefix = label[: max(0, room - len(f"--{hashed}"))].rstrip("-")
+    prefix = label[: max(0, max_length - len(f"--{hashed}"))].rstrip("-")
     # Hyphens at the third and fourth position are reserved for internationalized names (RFC 5890, 2.3.1).
     return f"{prefix}--{hashed}.{domain}" if len(prefix) > len("xn") else f"{hashed}.{domain}"
 
 
 def revision_pods(revision: str) -> str:
-    """Return how the names of a revision's pods begin.
+    """Return the name prefix of a revision's pods.
 
-    Knative hashes a name that is too long for its Deployment (`kmeta.ChildName`), and Kubernetes cuts what
-    it generates names from.
+    Knative hashes a name that is too long for its Deployment (`kmeta.ChildName`), and Kubernetes truncates
+    the prefix of generated names.
     """
-    room = MAX_LABEL - len(_DEPLOYMENT)
-    if len(revision) > room:
+    max_length = MAX_LABEL - len(_DEPLOYMENT)
+    if len(revision) > max_length:
         hashed = hashlib.md5(revision.encode(), usedforsecurity=False).hexdigest()
-        revision = revision[: room - len(hashed)] + hashed
+        revision = revision[: max_length - len(hashed)] + hashed
     return f"{revision}{_DEPLOYMENT}-"[:_GENERATED_FROM]
 
 
@@ -145,34 +145,34 @@ def stack_of(function: str) -> str:
 
 
 def stack_prefix(third_party_id: str) -> str:
-    """Return the prefix of a third party's stacks.
+    """Return the name prefix of a tenant's stacks.
 
-    Stacks of others may have it, too. Empty id: all stacks.
+    Other tenants' stacks may have it too. An empty ID matches all stacks.
     """
-    return "fn-" + (cleaned(third_party_id, _THIRD_PARTY_PART) if third_party_id else "")
+    return "fn-" + (sanitize(third_party_id, _THIRD_PARTY_PART) if third_party_id else "")
 
 
 def secret_prefix(third_party_id: str) -> str:
-    """Return the beginning of the names of a third party's own Secrets; no other third party's begin with it.
+    """Return the name prefix of a tenant's Secrets. No other tenant's Secrets have it.
 
-    It is `function-{third party}-`. An id of other characters than lower-case letters and digits is squeezed,
-    and has a dot and its hash behind it: with hyphens `a` would reach the Secrets of `a-b`.
+    It is `function-{tenant}-`. Characters other than lower-case letters and digits are removed from the ID,
+    and a dot and a hash are then appended. With hyphens, `a` could read the Secrets of `a-b`.
     """
-    squeezed = cleaned(third_party_id, MAX_LABEL).replace("-", "")
+    squeezed = sanitize(third_party_id, MAX_LABEL).replace("-", "")
     part = squeezed if squeezed == third_party_id else f"{squeezed}.{digest(third_party_id)}"
     return f"function-{part}-"
 
 
 def function_secret(third_party_id: str, parser_id: str) -> str:
-    """Return the name of a function's own Secret, which its third party may use."""
-    part = cleaned(parser_id, MAX_LABEL)
+    """Return the name of a function's own Secret, which its tenant may use."""
+    part = sanitize(parser_id, MAX_LABEL)
     unambiguous = part == parser_id and not _LOOKS_HASHED.search(parser_id)
     return secret_prefix(third_party_id) + (part if unambiguous else f"{part}-{digest(parser_id)}")
 
 
 def job_name(third_party_id: str, parser_id: str, *build: str) -> str:
     """Return the name of a build's Job, at most 63 characters. `build` makes it unique."""
-    third_party, parser = cleaned(third_party_id, _THIRD_PARTY_PART), cleaned(parser_id, _PARSER_PART)
+    third_party, parser = sanitize(third_party_id, _THIRD_PARTY_PART), sanitize(parser_id, _PARSER_PART)
     return f"kaniko-build-{third_party}-{parser}-{digest(third_party_id, parser_id, *build)}"
 
 
@@ -188,9 +188,9 @@ def image_uri(registry: str, repository: str, third_party_id: str, parser_id: st
 
 
 def is_own_image(name: str, third_party_id: str, parser_id: str) -> bool:
-    """Return whether a tag is one of a function's builds, as no other function's are; a digest does not tell.
+    """Return whether a tag belongs to this function's builds. A digest cannot show that.
 
-    Behind the content's hash there may be that of the event which built it again.
+    The content hash may be followed by the hash of the event that rebuilt the image.
     """
     function = function_name(third_party_id, parser_id).removeprefix(FUNCTION)
     return re.fullmatch(f"{re.escape(function)}(-[0-9a-f]{{{_HASH_DIGITS}}}){{1,2}}", name) is not None
@@ -209,7 +209,7 @@ def is_context_key(key: str) -> bool:
 def context_folder(third_party_id: str, parser_id: str) -> str:
     """Return the folder of a function's build contexts.
 
-    It contains the third party: two of them may use one parser, and deleting one function must keep the
+    It includes the tenant, because two tenants may use the same code, and deleting one function must keep the
     other's contexts.
     """
     return f"build-context/{parser_id}/{third_party_id}/"
@@ -221,12 +221,12 @@ def kept_code_folder(stack: str) -> str:
 
 
 def own_source_prefix(third_party_id: str, parser_id: str) -> str:
-    """Return the folder of the code that one third party alone builds, in the source bucket."""
+    """Return the folder of a tenant's own code in the source bucket."""
     return f"third-party/{third_party_id}/parser/{parser_id}/"
 
 
 def source_prefix(parser_id: str) -> str:
-    """Return the folder of a parser's code in the source bucket."""
+    """Return the folder of a function's shared code in the source bucket."""
     return f"global/parser/{parser_id}/"
 
 
@@ -261,7 +261,7 @@ def poison_queue(dead_letters: str) -> str:
 
 
 def source_bucket(environment: str) -> str:
-    """Return the bucket of parsers' code."""
+    """Return the bucket for the source code of functions."""
     return f"knative-lambda-{environment}-fusion-modules-tmp"
 
 
@@ -301,10 +301,10 @@ def role_name(actor: str, environment: str) -> str:
 
 
 FOREIGN_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
-"""Name of the Trigger that brings all events that functions may take."""
+"""Name of the Trigger that delivers all events that functions can subscribe to."""
 
 
 def event_trigger_name(event_type: str) -> str:
     """Return the name of the automation service's Trigger for an event type."""
     suffix = event_type.removeprefix("network.notifi.lambda.").removeprefix("io.knative.lambda.")
-    return f"knative-lambda-builder-{cleaned(suffix, MAX_LABEL - len('knative-lambda-builder-'))}"
+    return f"knative-lambda-builder-{sanitize(suffix, MAX_LABEL - len('knative-lambda-builder-'))}"

@@ -21,19 +21,23 @@ class Network(BaseComponent):
 
     def __init__(self, name: str, args: NetworkArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Network", name, opts)
-        pods = {each.name: self._behind(name, each) for each in args.connections if each.service}
-        planned = manifests.network_policies(args, pods)
-        self._add_all(planned)
-        self._finish(policies=[policy["metadata"]["name"] for policy in planned.values()])
+        pods = {
+            connection.name: self._read_backends(name, connection)
+            for connection in args.connections
+            if connection.service
+        }
+        policies = manifests.network_policies(args, pods)
+        self._add_all(policies)
+        self._finish(policies=[policy["metadata"]["name"] for policy in policies.values()])
 
-    def _behind(self, name: str, connection: Connection) -> pulumi.Output[Any]:
+    def _read_backends(self, name: str, connection: Connection) -> pulumi.Output[Any]:
         """Return the pods of a connection's Service as they are now."""
 
         def pods(spec: Any) -> Any:
             try:
-                return function_connections.behind(connection, spec)
+                return function_connections.service_backends(connection, spec)
             except NoPods as error:
                 raise pulumi.RunError(str(error)) from error
 
-        place = "/".join(connection.service or ())
-        return ExistingService(f"{name}-to-{connection.name}", place, self._child()).spec.apply(pods)
+        service_id = "/".join(connection.service or ())
+        return ExistingService(f"{name}-to-{connection.name}", service_id, self._child()).spec.apply(pods)

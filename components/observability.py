@@ -42,7 +42,7 @@ class Observability(BaseComponent):
         ).items():
             self._add(f"{role}-monitor", monitor)
         self._add("rules", prometheus_rule(args.scope, args.namespace, args.labels))
-        planned = config_maps(args.scope, args.namespace, args.dashboard_labels)
-        for key, manifest in planned.items():
+        dashboards = config_maps(args.scope, args.namespace, args.dashboard_labels)
+        for key, manifest in dashboards.items():
             self._add(f"{key}-dashboard", manifest)
-        self._finish(dashboards=[manifest["metadata"]["name"] for manifest in planned.values()])
+        self._finish(dashboards=[manifest["metadata"]["name"] for manifest in dashboards.values()])

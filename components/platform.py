@@ -80,32 +80,34 @@ class Platform(BaseComponent):
         super().__init__("Platform", name, opts)
         _require_sdk(args)
         child, capacity, delivery = self._child(), args.capacity, args.delivery
-        wanted = PlatformNamespaceArgs(namespace=args.namespace, mesh=args.joined_mesh)
-        namespace = PlatformNamespace(f"{name}-space", wanted, child).namespace
+        namespace_args = PlatformNamespaceArgs(namespace=args.namespace, mesh=args.joined_mesh)
+        namespace = PlatformNamespace(f"{name}-space", namespace_args, child).namespace
         storage = Storage(f"{name}-storage", component_args.storage(args), child)
         registry = Registry(f"{name}-registry", component_args.registry(args, namespace), child)
-        roles = self._roles(f"{name}-roles", args)
+        roles = self._create_roles(f"{name}-roles", args)
         access = Access(f"{name}-access", component_args.access(args, namespace, roles), child)
-        backing = sink = broker = flux = None
+        dependencies = sink = broker = flux = None
         if capacity:
             Quotas(f"{name}-quotas", component_args.quotas(args, capacity, namespace), child)
             Network(f"{name}-network", component_args.network(args, namespace), child)
             Admission(f"{name}-admission", component_args.admission(args), child)
-            backing = Dependencies(
+            dependencies = Dependencies(
                 f"{name}-backing", DependenciesArgs(settings=args, namespace=namespace), child
             )
             if not delivery.dead_letter_uri:
-                letters = component_args.dead_letters(args, capacity, namespace, backing)
-                sink = DeadLetters(f"{name}-dead-letters", letters, child)
+                handler_args = component_args.dead_letters(args, capacity, namespace, dependencies)
+                sink = DeadLetters(f"{name}-dead-letters", handler_args, child)
             if delivery.over_amqp:
                 Consumer(
-                    f"{name}-consumer", component_args.consumer(args, capacity, namespace, backing), child
+                    f"{name}-consumer",
+                    component_args.consumer(args, capacity, namespace, dependencies),
+                    child,
                 )
             service = component_args.service(args, capacity, namespace, storage, registry, access)
             # Pods need their service account and the storage keys to start.
             Service(f"{name}-service", service, self._child([access]))
         if not delivery.over_amqp:
-            after = self._child([backing] if backing else [])
+            after = self._child([dependencies] if dependencies else [])
             broker = Broker(f"{name}-eventing", component_args.broker(args, namespace), after)
         if args.gitops.enabled:
             flux = Gitops(f"{name}-gitops", component_args.gitops(args, namespace), child)
@@ -116,8 +118,8 @@ class Platform(BaseComponent):
             broker_name=broker.broker_name if broker else "",
             broker_url=component_args.broker_url(args),
             dead_letter_sink=sink.sink if sink else delivery.dead_letter_uri,
-            amqp_host=backing.amqp_host if backing else "",
-            amqp_publisher_secret=backing.amqp_publisher_secret if backing else "",
+            amqp_host=dependencies.amqp_host if dependencies else "",
+            amqp_publisher_secret=dependencies.amqp_publisher_secret if dependencies else "",
             build_account=access.build_account,
             service_account=access.service_account,
             webhook_paths=flux.webhook_paths if flux else {},
@@ -132,7 +134,7 @@ class Platform(BaseComponent):
             base_images=registry.base_images,
         )
 
-    def _roles(self, name: str, args: PlatformSettings) -> RoleArns:
+    def _create_roles(self, name: str, args: PlatformSettings) -> RoleArns:
         """Create IAM roles if the environment uses AWS and has an OIDC provider."""
         places = component_args.places(args)
         if not places.is_empty and args.aws.knows_pods:
@@ -140,13 +142,18 @@ class Platform(BaseComponent):
             from components.roles import Roles, RolesArgs
 
             flux = args.gitops.namespace
-            wanted = arguments(RolesArgs, args, args.access, args.aws, gitops_namespace=flux, places=places)
-            made = Roles(name, wanted, self._child())
-            return RoleArns(
-                service=made.service_role_arn, build=made.build_role_arn, gitops=made.gitops_role_arn
+            roles_args = arguments(
+                RolesArgs, args, args.access, args.aws, gitops_namespace=flux, places=places
             )
-        given = {"serviceRoleArn": args.access.service_role_arn, "buildRoleArn": args.access.build_role_arn}
-        if not places.is_empty and (missing := [key for key, arn in given.items() if not arn]):
+            roles = Roles(name, roles_args, self._child())
+            return RoleArns(
+                service=roles.service_role_arn, build=roles.build_role_arn, gitops=roles.gitops_role_arn
+            )
+        existing_arns = {
+            "serviceRoleArn": args.access.service_role_arn,
+            "buildRoleArn": args.access.build_role_arn,
+        }
+        if not places.is_empty and (missing := [key for key, arn in existing_arns.items() if not arn]):
             pulumi.log.warn(
                 "pods have no AWS permissions; set awsOidcProviderArn or awsOidcIssuerUrl to create IAM "
                 f"roles, or set {' and '.join(missing)} to existing roles; ignore this warning if you "

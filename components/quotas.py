@@ -27,7 +27,7 @@ class QuotasArgs:
     scanned: bool = False
     """Whether build pods have a scanner."""
     rescanned: bool = False
-    """Whether images that run are scanned."""
+    """Whether running images are rescanned."""
     sidecars: bool = False
     """Whether each pod has a service mesh's sidecar."""
     acme_solvers: bool = False

@@ -83,7 +83,7 @@ class Registry(BaseComponent):
             # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
             from components.repository import Repository, RepositoryArgs
 
-            wanted = RepositoryArgs(
+            repository_args = RepositoryArgs(
                 repository=repository,
                 region=args.cloud.region,
                 immutable=immutable,
@@ -91,9 +91,9 @@ class Registry(BaseComponent):
                 kms_key_arn=args.kms_key_arn,
                 force_delete=args.force_delete,
             )
-            return Repository(f"{name}-{part}", wanted, self._child()).repository
+            return Repository(f"{name}-{part}", repository_args, self._child()).repository
 
-        pull = self._secret("pull", PULL_SECRET, args.pull_config, args)
+        pull = self._create_secret("pull", PULL_SECRET, args.pull_config, args)
         self._finish(
             address=args.address,
             repository=repository(
@@ -102,12 +102,12 @@ class Registry(BaseComponent):
             cache_repository=repository("cache", args.cache_repository, args.cache_days),
             # Its images never expire: their tags move with each release, and a rollback needs older images.
             service_repository=repository("service", args.service_repository, 0),
-            base_images=self._cache(f"{name}-upstream", args) if args.upstream else "",
+            base_images=self._create_cache(f"{name}-upstream", args) if args.upstream else "",
             pull_secret=pull,
-            push_secret=self._secret("push", PUSH_SECRET, args.push_config, args) or pull,
+            push_secret=self._create_secret("push", PUSH_SECRET, args.push_config, args) or pull,
         )
 
-    def _cache(self, name: str, args: RegistryArgs) -> pulumi.Output[str]:
+    def _create_cache(self, name: str, args: RegistryArgs) -> pulumi.Output[str]:
         """Have ECR fetch images below a prefix from the upstream on demand. Return registry and prefix."""
         from components.repository import pull_through_cache
 
@@ -121,10 +121,12 @@ class Registry(BaseComponent):
         )
         return pulumi.Output.concat(args.address, "/", rule.ecr_repository_prefix, "/")
 
-    def _secret(self, part: str, secret: str, config: pulumi.Input[str] | None, args: RegistryArgs) -> Any:
-        """Create a Secret if there are credentials. Return its name, or an empty text."""
+    def _create_secret(
+        self, part: str, secret: str, config: pulumi.Input[str] | None, args: RegistryArgs
+    ) -> Any:
+        """Create a Secret if there are credentials. Return its name, or an empty string."""
         if config is None:
             return ""
         manifest = metadata.secret(secret, args.namespace, "registry", {_DOCKER_CONFIG: config})
-        made = self._add(part, {**manifest, "type": "kubernetes.io/dockerconfigjson"})
-        return known_after(made.id, secret)
+        resource = self._add(part, {**manifest, "type": "kubernetes.io/dockerconfigjson"})
+        return known_after(resource.id, secret)

@@ -40,25 +40,25 @@ class Repository(BaseComponent):
 
     def __init__(self, name: str, args: RepositoryArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Repository", name, opts)
-        by_key = {"encryption_type": "KMS", "kms_key": args.kms_key_arn}
-        made = ecr.Repository(
+        kms_encryption = {"encryption_type": "KMS", "kms_key": args.kms_key_arn}
+        repository = ecr.Repository(
             f"{name}-repository",
             name=args.repository,
             region=args.region,
             image_tag_mutability="IMMUTABLE" if args.immutable else "MUTABLE",
             image_scanning_configuration={"scan_on_push": True},
-            encryption_configurations=[by_key if args.kms_key_arn else {"encryption_type": "AES256"}],
+            encryption_configurations=[kms_encryption if args.kms_key_arn else {"encryption_type": "AES256"}],
             force_delete=args.force_delete,
             opts=self._child(),
         )
         ecr.LifecyclePolicy(
             f"{name}-lifecycle",
-            repository=made.name,
+            repository=repository.name,
             region=args.region,
             policy=json.dumps(manifests.expiry(args.expire_days, args.untagged_days)),
             opts=self._child(),
         )
-        self._finish(repository=made.name, url=made.repository_url, arn=made.arn)
+        self._finish(repository=repository.name, url=repository.repository_url, arn=repository.arn)
 
 
 def pull_through_cache(

@@ -65,27 +65,35 @@ class Roles(BaseComponent):
             if not policy["Statement"]:
                 return ""
             trust = provider.apply(lambda arn: json.dumps(manifests.trust(arn, namespace, account)))
-            made = iam.Role(
+            resource = iam.Role(
                 f"{name}-{part}-role",
                 name=naming.role_name(actor, args.environment),
                 description=f"{account} in {namespace}",
                 assume_role_policy=trust,
                 opts=self._child(),
             )
-            rights = iam.RolePolicy(
+            role_policy = iam.RolePolicy(
                 f"{name}-{part}-policy",
                 name="rights",
-                role=made.name,
+                role=resource.name,
                 policy=json.dumps(policy),
                 opts=self._child(),
             )
-            return pulumi.Output.all(made.arn, rights.id).apply(lambda values: str(values[0]))
+            return pulumi.Output.all(resource.arn, role_policy.id).apply(lambda values: str(values[0]))
 
-        own, flux, places = args.namespace, args.gitops_namespace, args.places
+        platform_namespace, flux, places = args.namespace, args.gitops_namespace, args.places
         self._finish(
             service_role_arn=args.service_role_arn
-            or role("service", "builder", own, rbac.SERVICE_ACCOUNT, manifests.service_policy(places)),
+            or role(
+                "service",
+                "builder",
+                platform_namespace,
+                rbac.SERVICE_ACCOUNT,
+                manifests.service_policy(places),
+            ),
             build_role_arn=args.build_role_arn
-            or role("build", "kaniko", own, rbac.BUILD_ACCOUNT, manifests.build_policy(places)),
+            or role(
+                "build", "kaniko", platform_namespace, rbac.BUILD_ACCOUNT, manifests.build_policy(places)
+            ),
             gitops_role_arn=role("gitops", "gitops", flux, GITOPS_ACCOUNT, manifests.gitops_policy(places)),
         )

@@ -22,11 +22,11 @@ from components.manifests.service_environment import (
 __all__ = ["Service", "ServiceArgs"]
 
 _REREAD: Final = ("tokens", "signature-keys")
-"""Roles of Secrets whose changes the service sees while it runs."""
+"""The Secrets that the control plane reloads at run time, by role."""
 _MOUNTED: Final = "build.notifi.network/mounted"
 """Annotation of the Deployment, and not of its pods, with the versions of these Secrets."""
 _MOUNTED_SECONDS: Final = 90.0
-"""Longest time until a node brings a changed Secret into running pods: it looks every 60 to 90 s."""
+"""The maximum time until the kubelet updates a mounted Secret. It syncs every 60 to 90 s."""
 
 
 class Service(BaseComponent):
@@ -37,7 +37,7 @@ class Service(BaseComponent):
 
     def __init__(self, name: str, args: ServiceArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Service", name, opts)
-        given = {
+        configured = {
             "state": (STATE_SECRET, PASSPHRASE, None if args.passphrase_stored else args.passphrase),
             "tokens": (manifests.TOKENS_SECRET, TOKENS, args.api_tokens),
             "signature-keys": (manifests.KEYS_SECRET, KEYS, args.signature_keys),
@@ -45,10 +45,10 @@ class Service(BaseComponent):
             "loki-login": (manifests.LOKI_SECRET, LOKI_LOGIN, args.loki_login),
         }
         secrets = {}
-        for role, (secret_name, key, value) in given.items():
+        for role, (secret_name, key, value) in configured.items():
             if value is not None:
-                planned = secret(secret_name, args.namespace, "service", {key: pulumi.Output.secret(value)})
-                secrets[role] = self._add(role, planned, self._awaited)
+                manifest = secret(secret_name, args.namespace, "service", {key: pulumi.Output.secret(value)})
+                secrets[role] = self._add(role, manifest, self._awaited)
         if "state" in secrets:
             versions = {**args.secret_versions, STATE_SECRET: version(secrets["state"])}
             args = dataclasses.replace(args, secret_versions=versions)
@@ -57,14 +57,14 @@ class Service(BaseComponent):
             metadata = workload["deployment"]["metadata"]
             mounted = pulumi.Output.all(*reread).apply(" ".join)
             metadata["annotations"] = {**metadata["annotations"], _MOUNTED: mounted}
-        hook = pulumi.ResourceHook(f"{name} secrets are mounted", _until_mounted)
+        hook = pulumi.ResourceHook(f"{name} secrets are mounted", _wait_until_mounted)
         self._add("deployment", workload.pop("deployment"), self._awaited, after_update=[hook])
         self._add_all(workload, self._awaited)
         self._finish(service_name=manifests.NAME)
 
 
-async def _until_mounted(args: pulumi.ResourceHookArgs) -> None:
-    """Let an update end when the service knows new tokens and keys."""
+async def _wait_until_mounted(args: pulumi.ResourceHookArgs) -> None:
+    """Delay the end of an update until the control plane has loaded new tokens and keys."""
     old, new = (annotation(inputs, _MOUNTED) for inputs in (args.old_inputs, args.new_inputs))
     if old and old != new:
         pulumi.log.info(

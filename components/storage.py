@@ -1,42 +1,32 @@
-"""Storage: the buckets of code, build contexts and functions' stacks.
+"""Storage: the buckets for source code, build contexts and functions' stacks.
 
-In the bucket of code:
+The source bucket:
+- `global/parser/{parser}/`: the default location of a function's code. Never deleted.
 
-- `global/parser/{parser}/`: the default place of a parser's code. Deleted: never.
+The state bucket:
+- `.pulumi/stacks/knative-lambda-functions/fn-….json`: a function's stack. `history` (20 updates) and
+  `backups` are next to `stacks`, unless the bucket is versioned. Deleted 24 hours after the function.
+- `code/fn-…/{content hash}.tar.gz`: the build context of each revision that can run again. Deleted with the
+  last revision that uses it, or with the stack.
+- `durable/{journals,due,replicas,open,asking}/…`: durable runs: their journals, when they resume, which
+  replica owns them, which are unfinished, and which wait for input. The control plane deletes them
+  `retentionDays` after they end.
 
-In the bucket of state:
-
-- `.pulumi/stacks/knative-lambda-functions/fn-….json`: a function's stack; `history` (20 updates) and
-  `backups` beside `stacks`, unless the bucket keeps versions. Deleted: 24 hours after the function.
-- `code/fn-…/{content hash}.tar.gz`: the code of each revision that can run again, as its build context
-  (`automation/builds/kept_code.py`). Deleted: with the last revision that has it, or with the stack.
-- `durable/{journals,due,replicas,open,asking}/…`: durable runs: what each has done, when it goes on and who
-  sees to that, which have not ended, which ask somebody (`automation/durable/journal.py`). Deleted: by the
-  service, `retentionDays` after the end.
-
-In the bucket of contexts:
-
-- `build-context/{parser}/{third party}/{content hash}/context.tar.gz`: a build context. Deleted: with the
-  function, or after `storageContextDays` (7).
-- `build-context/{parser}/{third party}/code/{SHA-256}`: code that was uploaded over REST, for its build.
-  Deleted: after `storageContextDays`.
-- `builds/{entries,logs,attestations,sboms}/{build}/{job}.…`: a build with its log and documents, for readers.
-  Deleted: after `storageContextDays`.
-- `builds/index/{time}/{third party}/{parser}/{build}/{job}/{status}`: empty; the time counts down, so that a
-  list begins with the newest build. It reads 20,000 keys at most, about 10,000 builds. Deleted: after
-  `storageContextDays`.
-- `builds/plans/{expiry}/{third party}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that wait for
-  approval, and their events. Deleted: after `storageContextDays`.
-- `runs/entries/{run}/…`, `runs/functions/…`, `runs/latest/…`: failed calls, with two lists of them:
-  `automation/runs/record.py`. Deleted: after `storageContextDays`.
-- `runs/signed/{message}/{try}`: answers of signed calls, for repetitions: `automation/calls/calls.py`.
-  Deleted: after `storageContextDays`.
-- `runs/failing-tasks`: background tasks that keep failing, by replica:
-  `automation/background/task_failures.py`. Deleted: after `storageContextDays`.
-- `logs/{third party}/{parser}/…`: functions' logs by pod: `automation/logs/sources.py`. Deleted: after
-  `storageContextDays`.
-- `provenance/{image,source,event}/{digest}/{third party}/{parser}/…`: which event, code and Job led to a
-  revision. Deleted: never.
+The context bucket, whose objects are deleted after `storageContextDays` (7) unless noted:
+- `build-context/{parser}/{tenant}/{content hash}/context.tar.gz`: a build context. Also deleted with the
+  function.
+- `build-context/{parser}/{tenant}/code/{SHA-256}`: code that was uploaded over REST for a build.
+- `builds/{entries,logs,attestations,sboms}/{build}/{job}.…`: a build with its log and documents.
+- `builds/index/{time}/{tenant}/{parser}/{build}/{job}/{status}`: empty index objects. The time counts down,
+  so a listing starts with the newest build. A listing reads at most 20,000 keys, about 10,000 builds.
+- `builds/plans/{expiry}/{tenant}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that are pending
+  approval, and their events.
+- `runs/entries/{run}/…`, `runs/functions/…`, `runs/latest/…`: failed invocations and two indexes.
+- `runs/signed/{message}/{try}`: responses to signed invocations, for duplicates.
+- `runs/failing-tasks`: background tasks that keep failing, by replica.
+- `logs/{tenant}/{parser}/…`: function logs by pod.
+- `provenance/{image,source,event}/{digest}/{tenant}/{parser}/…`: the event, code and Job that produced a
+  revision. Never deleted.
 """
 
 from dataclasses import dataclass
@@ -66,7 +56,7 @@ class StorageArgs:
     path_style: bool = True
     """Whether URLs have the bucket in the path instead of the host name."""
     source_bucket: str
-    """Bucket of parsers' code."""
+    """Bucket for the source code of functions."""
     context_bucket: str
     state_bucket: str
     """Bucket of functions' stacks."""
@@ -88,7 +78,7 @@ class Storage(BaseComponent):
     """Three S3 buckets, or the URLs of existing buckets in S3-compatible storage."""
 
     source_bucket: pulumi.Output[str]
-    """Name of the bucket of parsers' code."""
+    """Name of the bucket for the source code of functions."""
     context_bucket: pulumi.Output[str]
     state_url: pulumi.Output[str]
     """URL of functions' stacks, in the form of PULUMI_BACKEND_URL."""
@@ -102,10 +92,10 @@ class Storage(BaseComponent):
             # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
             from components.bucket import Bucket, BucketArgs
 
-            given = {"noncurrent_days": args.version_days, "force_destroy": args.delete_all, **others}
-            wanted = BucketArgs(bucket=bucket, cloud=args.cloud, kms_key_arn=args.kms_key_arn, **given)
+            options = {"noncurrent_days": args.version_days, "force_destroy": args.delete_all, **others}
+            bucket_args = BucketArgs(bucket=bucket, cloud=args.cloud, kms_key_arn=args.kms_key_arn, **options)
             return Bucket(
-                f"{name}-{part}", wanted, pulumi.ResourceOptions(parent=self, protect=protect)
+                f"{name}-{part}", bucket_args, pulumi.ResourceOptions(parent=self, protect=protect)
             ).bucket
 
         source = bucket("source", args.source_bucket, args.protect)
@@ -121,7 +111,7 @@ class Storage(BaseComponent):
             force_destroy=args.delete_all or args.delete_contexts,
         )
         state = bucket("state", args.state_bucket, args.protect, busy_prefix=naming.DURABLE_RUNS)
-        state_url = state.apply(lambda made: _state_url(made, args))
+        state_url = state.apply(lambda bucket_name: _state_url(bucket_name, args))
         self._finish(source_bucket=source, context_bucket=contexts, state_url=state_url)
 
 

@@ -442,7 +442,7 @@ class KubernetesJobRuns(NamespaceClient):
         return self._patch(f"{self._jobs}/{job}", {"spec": {"suspend": False}})
 
     def mark_recorded(self, job: str) -> None:
-        lifetime = {"ttlSecondsAfterFinished": job_run.SETTLED_SECONDS}
+        lifetime = {"ttlSecondsAfterFinished": job_run.RECORDED_TTL_SECONDS}
         self._patch(f"{self._jobs}/{job}", {"metadata": {"labels": {SETTLED: "true"}}, "spec": lifetime})
 
     def delete(self, job: str) -> None:

@@ -40,7 +40,7 @@ from components.manifests.function import CONTAINER, METRICS_PATH, PORT
 from components.manifests.observability import logql
 from components.manifests.observability.alerts.delivery import DEPTH
 from components.manifests.observability.alerts.functions import CALLS
-from components.manifests.observability.promql import increase_since_birth, selector
+from components.manifests.observability.promql import increase_from_zero, selector
 
 # Reads invocation counts and history from the Prometheus HTTP API.
 #
@@ -129,12 +129,12 @@ def history_query(namespace: str, function: str) -> str:
     matchers = (f'namespace="{namespace}"', f'function="{function}"')
     window = f"{_MINUTE}s"
     buckets = selector("knative_lambda_function_duration_seconds_bucket", *matchers)
-    bucket_increase = increase_since_birth(buckets, window, "le")
+    bucket_increase = increase_from_zero(buckets, window, "le")
     running = selector("knative_lambda_function_in_flight", *matchers)
     # `>= 0` removes NaN, which is the quantile when there are no invocations.
     expressions = {
-        "calls": increase_since_birth(selector(METRIC, *matchers), window),
-        "errors": increase_since_birth(selector(METRIC, *matchers, 'status="error"'), window),
+        "calls": increase_from_zero(selector(METRIC, *matchers), window),
+        "errors": increase_from_zero(selector(METRIC, *matchers, 'status="error"'), window),
         "median": f"histogram_quantile(0.5, {bucket_increase}) >= 0",
         "slow": f"histogram_quantile(0.95, {bucket_increase}) >= 0",
         "instances": f"count(present_over_time({running}[{window}]))",

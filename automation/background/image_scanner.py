@@ -22,7 +22,7 @@ from automation.functions.state import ImageScanned
 from automation.parts import Dependencies
 from automation.periodic_tasks import SCANS, Isolated
 from components.manifests import rescan
-from components.manifests.kaniko import as_pods_know
+from components.manifests.kaniko import in_cluster_reference
 from monitor import trivy
 
 SCAN_SECONDS: Final = 60.0
@@ -164,7 +164,9 @@ class ImageScanner:
         image = state.running_image if state else ""
         if state is None or not image:
             return
-        scan = scans.get(as_pods_know(image, self._deps.settings.registry_options.push_address), _NO_RESULT)
+        scan = scans.get(
+            in_cluster_reference(image, self._deps.settings.registry_options.push_address), _NO_RESULT
+        )
         extra = {"kl_function": str(state.function), "kl_image": image}
         if scan.status != COMPLETE:
             _LOG.warning("deployed image was not scanned", extra={**extra, "kl_error": scan.message})

@@ -392,7 +392,7 @@ class JobRunWatcher:
         number = int(annotations[job_run.TRY])
         if outcome.may_help and number < int(annotations[job_run.LAST_TRY]):
             name = f"{job['metadata']['name'].rpartition('-')[0]}-{number + 1}"
-            self._cluster.create(job_run.again(dict(job), name))
+            self._cluster.create(job_run.retry_job(dict(job), name))
         else:
             kind = FAILURE_RESPONSE if outcome.message else SUCCEEDED
             entry = _entry(job, kind, outcome.at, message=outcome.message, code=outcome.code)

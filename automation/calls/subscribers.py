@@ -15,7 +15,7 @@ from automation.events.parser import is_custom_type
 from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
 from components.manifests.function import START_EVENT
-from components.manifests.schedule import OURS
+from components.manifests.schedule import SCHEDULE_EXTENSION
 from state_storage.system import REAL, System
 
 # Finds an event's subscribers by their `spec.on`. Pure, except for the index, which the watcher replaces.
@@ -102,7 +102,7 @@ class Subscribers:
 
     def _match(self, event: Attributes, is_eligible: Callable[[FunctionId], bool]) -> list[FunctionId]:
         by_type, event_type = self._by_type, event["type"]
-        if event_type == START_EVENT or (event_type == PING and OURS.items() <= event.items()):
+        if event_type == START_EVENT or (event_type == PING and SCHEDULE_EXTENSION.items() <= event.items()):
             return []
         return sorted(
             {

@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
 from components.manifests.function import OWN_SERVER, WEB, FunctionArgs
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 
 # Configuration of a function: scale, resources, environment variables, schedules, events and rollout.
 #
@@ -134,7 +134,7 @@ class Configuration:
     """Limits of its runs if the handler is durable; None: it is not."""
     http: bool | None = None
     """True if the handler serves HTTP requests. None means only if it is a web application."""
-    calls: Keeping | None = None
+    calls: HistorySettings | None = None
     """Invocation history settings. None means the environment's."""
     public: Public | None = None
     """Its public access settings. None means that it is reachable only inside the cluster."""
@@ -355,7 +355,7 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
     if old.http != new.http:
         yield f"the handler {('serves' if new.http else 'no longer serves')} HTTP requests"
     if old.calls != new.calls:
-        yield describe_history_settings(new.calls or Keeping())
+        yield describe_history_settings(new.calls or HistorySettings())
     if new.public and old.public != new.public:
         yield f"the function is public {describe_authentication(vars(new.public))}"
     if old.rollout != new.rollout:
@@ -371,7 +371,7 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
         yield f"new revisions are rolled back if {threshold} of their invocations fail"
 
 
-def describe_history_settings(keeping: Keeping) -> str:
+def describe_history_settings(keeping: HistorySettings) -> str:
     """Describe which of a function's invocations are recorded."""
     if keeping.off:
         return "only failed invocations are recorded"
@@ -497,7 +497,7 @@ def describe_settings(configuration: Mapping[str, Any]) -> Iterator[tuple[str, s
     if connections := configuration.get("connections"):
         yield "Connections", ", ".join(connections)
     if calls := configuration.get("calls"):
-        keeping = Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
+        keeping = HistorySettings(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
         yield "Invocation history", describe_history_settings(keeping)
     if "public" in configuration:
         yield "Public", describe_authentication(configuration["public"])

@@ -61,9 +61,9 @@ from automation.events.model import (
 )
 from automation.events.triggers import returned_event_types, schedules, subscriptions
 from automation.source.languages import LANGUAGES
-from components.manifests.function import LONGEST_TIMEOUT, FunctionArgs
-from components.manifests.function_variables import RESERVED, refusal
-from components.manifests.kept_calls import MASKS_ALLOWED, Keeping, masks
+from components.manifests.function import MAX_TIMEOUT_SECONDS, FunctionArgs
+from components.manifests.function_variables import RESERVED, reserved_name_message
+from components.manifests.kept_calls import MASKS_ALLOWED, HistorySettings, parse_masks
 
 # Parses quantities of CPU and memory, and the section `resources` of a specification.
 
@@ -250,19 +250,19 @@ def http_settings(spec: Fields) -> dict[str, Any]:
     return {"http": True}
 
 
-def history_settings(spec: Fields) -> Keeping | None:
+def history_settings(spec: Fields) -> HistorySettings | None:
     """Return the invocation history settings from `false` or an object. `true` unsets them."""
     value = spec.value("calls")
     if value is None or isinstance(value, bool):
-        return Keeping(off=True) if value is False else None
+        return HistorySettings(off=True) if value is False else None
     calls = section(spec, "calls", "mask", "requests")
     try:
-        mask = masks(calls.value("mask") if calls.has("mask") else [])
+        mask = parse_masks(calls.value("mask") if calls.has("mask") else [])
     except ValueError:
         calls.reject("spec.calls.mask", calls.value("mask"), f"a list of {MASKS_ALLOWED}")
         return None
-    settings = Keeping(mask=mask, requests=calls.flag("requests"))
-    return None if settings == Keeping() else settings
+    settings = HistorySettings(mask=mask, requests=calls.flag("requests"))
+    return None if settings == HistorySettings() else settings
 
 
 def scaling_settings(scaling: Fields) -> dict[str, Any]:
@@ -370,7 +370,7 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
         reject_unknown_fields(fields, "spec.env", "name", "value", "value_from")
         name = fields.required("name", syntax=_VARIABLE)
         if name in RESERVED:
-            fields.add_problem("spec.env", refusal(name))
+            fields.add_problem("spec.env", reserved_name_message(name))
         if name in plain or name in secrets:
             fields.add_problem("spec.env", f"duplicate variable {name}; send it only once")
         if fields.has("value_from"):
@@ -600,7 +600,7 @@ def _mentions(layer: Fields, name: str) -> bool:
 def configuration(spec: Fields) -> Configuration:
     """Return the configuration in a specification; omitted sections get the environment's defaults."""
     env, secrets = variables(spec)
-    timeout = spec.integer("timeout_seconds", minimum=1, maximum=LONGEST_TIMEOUT)
+    timeout = spec.integer("timeout_seconds", minimum=1, maximum=MAX_TIMEOUT_SECONDS)
     rollout = section(spec, "rollout")
     return Configuration(
         **scaling_settings(section(spec, "scaling")),

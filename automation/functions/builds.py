@@ -41,7 +41,7 @@ from automation.functions.state import (
 from automation.functions.transition import Transition
 from automation.source.image_layers import EXIT_COMPILE_ERROR, EXIT_NOT_REPLACEABLE
 from components import naming
-from components.manifests.function_variables import RESERVED_IF_DURABLE, refusal
+from components.manifests.function_variables import RESERVED_IF_DURABLE, reserved_name_message
 from components.settings.scan import ScanSettings
 
 _RESULT_DELAY: Final = datetime.timedelta(minutes=5)
@@ -552,7 +552,7 @@ def apply_configuration(transition: Transition, event: BuildRequest) -> Function
         configuration = configuration.with_fields_from(event.configuration, event.said)
     if isinstance(event, FunctionDeploy):
         if configuration.durable and (reserved := event.configuration.variables & RESERVED_IF_DURABLE):
-            raise InvalidEvent(f"spec.env: {refusal(min(reserved))}")
+            raise InvalidEvent(f"spec.env: {reserved_name_message(min(reserved))}")
         if configuration.durable and (configuration.http or configuration.public):
             raise InvalidEvent(
                 "spec.http: a durable function cannot serve HTTP requests; remove `durable` or `http`"

@@ -62,9 +62,11 @@ def granted_permissions(manifest: Mapping[str, Any]) -> Iterator[Permission]:
             yield from (
                 Permission(holder, action, configured=True) for action in _secret_permissions(container)
             )
-        for name in function_connections.named((template.get("metadata") or {}).get("labels") or {}):
+        for name in function_connections.names_from_labels(
+            (template.get("metadata") or {}).get("labels") or {}
+        ):
             yield Permission(holder, f"reach {name}", configured=True)
-        for action in public_address.rights((manifest.get("metadata") or {}).get("annotations") or {}):
+        for action in public_address.permissions((manifest.get("metadata") or {}).get("annotations") or {}):
             yield Permission(holder, action, configured=True)
 
 

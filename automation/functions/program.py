@@ -20,9 +20,14 @@ from components.function_stack import build_component, function_component
 from components.manifests import public_address, trial
 from components.manifests.function import SERVING, WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
-from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable, OwnOfPublic
+from components.manifests.function_variables import (
+    RESERVED,
+    RESERVED_IF_DURABLE,
+    DurableVariables,
+    PublicVariables,
+)
 from components.manifests.kaniko import BuildArgs
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings.functions import SERVICE
@@ -243,9 +248,11 @@ def replay_test_job_name(state: FunctionState) -> str:
     return f"trial-{naming.digest(str(state.function))}-{state.trial.id}" if state.trial else ""
 
 
-def history_settings_of(deployment: Deployment | None, settings: AutomationSettings) -> Keeping:
+def history_settings_of(deployment: Deployment | None, settings: AutomationSettings) -> HistorySettings:
     """Return a deployment's invocation history settings. Without a deployment, history is off."""
-    function_settings = (deployment.configuration.calls or Keeping()) if deployment else Keeping(off=True)
+    function_settings = (
+        (deployment.configuration.calls or HistorySettings()) if deployment else HistorySettings(off=True)
+    )
     return function_settings.within(settings.functions.keeping)
 
 
@@ -264,7 +271,7 @@ def _durable_variables(
     """
     if configuration.durable is None:
         return {}, {}
-    platform_variables = OwnOfDurable(AWS_ENDPOINT_URL_LAMBDA=settings.durable_url)
+    platform_variables = DurableVariables(AWS_ENDPOINT_URL_LAMBDA=settings.durable_url)
     regions = dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), settings.storage.region)
     keys = dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "durable")
     return vars(platform_variables), {**regions, **keys}
@@ -277,7 +284,7 @@ def _public_address(
     authentication, url = deployment.configuration.public, settings.public_url_of(state.function.name)
     if authentication is None or not url or not public.is_guarded(deployment):
         return None, {}
-    variables = OwnOfPublic(
+    variables = PublicVariables(
         FUNCTION_PUBLIC_URL=url,
         FUNCTION_TOKEN_FROM=authentication.token_from,
         FUNCTION_SIGNATURE_FROM=authentication.signature_from,

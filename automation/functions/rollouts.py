@@ -33,7 +33,7 @@ from automation.functions.verdicts import Verdict
 from automation.source.languages import DOCKERFILE
 from components import naming
 from components.manifests.function import WEB
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 
 # When a new revision is rolled back: it keeps failing, is late, or too many of its invocations fail.
 
@@ -587,7 +587,7 @@ def may_differ(running: Deployment, candidate: Deployment) -> bool:
     return before != after
 
 
-def replay_test_loss_reason(before: FunctionState, after: FunctionState, environment: Keeping) -> str:
+def replay_test_loss_reason(before: FunctionState, after: FunctionState, environment: HistorySettings) -> str:
     """Return why a change makes replay tests impossible for a function, or an empty string.
 
     `environment` is the environment's invocation history settings.
@@ -596,7 +596,7 @@ def replay_test_loss_reason(before: FunctionState, after: FunctionState, environ
     if old is None or new is None or before.serving is None:
         return ""
     history_before, history_after = (
-        (deployment.configuration.calls or Keeping()).within(environment) for deployment in (old, new)
+        (deployment.configuration.calls or HistorySettings()).within(environment) for deployment in (old, new)
     )
     if history_before.off or replay_test_unsupported_reason(before.function, old, before.serving):
         return ""

@@ -43,7 +43,7 @@ from automation.settings import AutomationSettings
 from components import naming
 from components.manifests import job_run
 from components.manifests.containers import plain_values
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from state_storage.system import REAL, System
 
 MAX_INVOCATIONS: Final = 500
@@ -87,7 +87,7 @@ class InvocationRecord:
     sample: Json | None = None
     """The request's `headers` and `body`, `answer`, `requests`, `odd`, and the applied `mask`."""
 
-    def with_current_mask(self, history_settings: Keeping) -> "InvocationRecord":
+    def with_current_mask(self, history_settings: HistorySettings) -> "InvocationRecord":
         """Return the record without its sample if fields were added to the mask since it was taken."""
         if self.sample is None or set(history_settings.mask) <= set(self.sample["mask"]):
             return self
@@ -190,7 +190,7 @@ class PodInvocationBuffer:
 
 
 def merge_invocations(
-    invocations: Iterable[InvocationRecord], history_settings: Keeping, now: datetime.datetime
+    invocations: Iterable[InvocationRecord], history_settings: HistorySettings, now: datetime.datetime
 ) -> list[InvocationRecord]:
     """Return the invocations to retain, newest first. Only the last one for each event is retained."""
     by_event: dict[tuple[str, str], InvocationRecord] = {}

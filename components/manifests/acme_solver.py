@@ -16,4 +16,4 @@ COMPUTE: Final = Compute(cpu_requests=10, memory_requests=64, cpu_limits=100, me
 """cert-manager's defaults (internal/apis/config/controller/v1alpha1/defaults.go)."""
 
 CONCURRENT: Final = 10
-"""Challenges that the quota has room for at one time. cert-manager retries the others."""
+"""The number of concurrent challenges that the quota allows. cert-manager retries the others."""

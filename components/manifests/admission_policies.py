@@ -73,7 +73,9 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
         _root_rule("false", "runAsNonRoot: true and a runAsUser other than 0"),
         Rule(
             name="tokenVolumes",
-            offenders=_lists(_VOLUMES, f"v.?projected.sources.orValue([]).exists(s, {source})", "v.name"),
+            offenders=_filter_map(
+                _VOLUMES, f"v.?projected.sources.orValue([]).exists(s, {source})", "v.name"
+            ),
             problem="volumes with a service account token",
             remedy="functions may not access the Kubernetes API; remove the serviceAccountToken source, "
             "or set the stack key mesh to the service mesh that injects it",
@@ -93,7 +95,7 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
     rules = [
         *_pod_rules(registries),
         _capability_rule(
-            f"{executor} && a in {_texts(EXECUTOR_CAPABILITIES)}",
+            f"{executor} && a in {_cel_list(EXECUTOR_CAPABILITIES)}",
             f"only the container {EXECUTOR} may add capabilities, and only {listed}",
         ),
         _root_rule(
@@ -113,8 +115,8 @@ def label_policy(name: str, namespace: str) -> Manifest:
     """Return the policy that requires labels of functions or builds on the automation service's objects."""
     user = f"system:serviceaccount:{namespace}:{SERVICE_ACCOUNT}"
     label = f'object.spec.template.?metadata.?labels[?"{_COMPONENT}"].orValue("none")'
-    # The pod of a run's Job is one of its function, with all rules for those. So is a trial's.
-    wanted = 'request.resource.group == "batch" ? ["build", "function", "trial"] : ["function"]'
+    # The pods of run Jobs and replay tests count as function pods, and the same rules apply.
+    allowed = 'request.resource.group == "batch" ? ["build", "function", "trial"] : ["function"]'
     target = Target(
         resources=(_resources("batch", "jobs"), _resources("serving.knative.dev", "services")),
         condition=f'request.userInfo.username == "{user}"',
@@ -122,7 +124,7 @@ def label_policy(name: str, namespace: str) -> Manifest:
     )
     rule = Rule(
         name="labels",
-        offenders=f"[{label}].filter(l, !(l in ({wanted})))",
+        offenders=f"[{label}].filter(l, !(l in ({allowed})))",
         problem=f"pods labelled {_COMPONENT}",
         remedy=f"{SERVICE_ACCOUNT} may only create Jobs labelled build, function or trial, and Knative "
         "Services labelled function; set the label in the pod template",
@@ -172,30 +174,30 @@ def _pod_rules(registries: Iterable[str], exempt: str = "false") -> list[Rule]:
 
     `exempt` is a CEL condition for containers with any image.
     """
-    known = sorted(set(registries))
-    foreign = (
-        f"!({exempt}) && !{_texts(f'{registry}/' for registry in known)}.exists(r, c.image.startsWith(r))"
-    )
+    allowed = sorted(set(registries))
+    disallowed = f"!({exempt}) && !{_cel_list(f'{registry}/' for registry in allowed)}.exists(r, c.image.startsWith(r))"
     unlimited = '!["cpu", "memory"].all(r, r in c.?resources.?limits.orValue({}))'
-    of_node = ("hostNetwork", "hostPID", "hostIPC")
+    host_namespaces = ("hostNetwork", "hostPID", "hostIPC")
     return [
         Rule(
             name="hostNamespaces",
-            offenders=" + ".join(f'(object.spec.?{key}.orValue(false) ? ["{key}"] : [])' for key in of_node),
+            offenders=" + ".join(
+                f'(object.spec.?{key}.orValue(false) ? ["{key}"] : [])' for key in host_namespaces
+            ),
             problem="host namespaces",
             remedy="host namespaces are not allowed; remove these fields from the pod spec",
         ),
         Rule(
             name="hostPaths",
-            offenders=_lists(_VOLUMES, "has(v.hostPath)", 'v.name + "=" + v.hostPath.path'),
+            offenders=_filter_map(_VOLUMES, "has(v.hostPath)", 'v.name + "=" + v.hostPath.path'),
             problem="hostPath volumes",
             remedy="hostPath volumes are not allowed; use an emptyDir",
         ),
         Rule(
             name="images",
-            offenders=_containers(foreign, 'c.name + "=" + c.image'),
+            offenders=_containers(disallowed, 'c.name + "=" + c.image'),
             problem="images from disallowed registries",
-            remedy=f"allowed registries: {', '.join(known)}; push the image to one of them, or add its "
+            remedy=f"allowed registries: {', '.join(allowed)}; push the image to one of them, or add its "
             "registry to the stack key allowedRegistries",
         ),
         Rule(
@@ -253,14 +255,14 @@ def _root_rule(exempt: str, allowed: str) -> Rule:
     )
 
 
-def _pods(component: str, *alike: str) -> Target:
+def _pods(component: str, *other_components: str) -> Target:
     allowed = {key: [value] for key, value in platform_labels(component).items()}
-    allowed[_COMPONENT] += alike
-    wanted = " && ".join(
-        f"object.metadata.?labels[?{json.dumps(key)}].orValue('') in {_texts(values)}"
+    allowed[_COMPONENT] += other_components
+    condition = " && ".join(
+        f"object.metadata.?labels[?{json.dumps(key)}].orValue('') in {_cel_list(values)}"
         for key, values in allowed.items()
     )
-    return Target(resources=(_resources("", "pods"),), condition=wanted, subject=f"{component} pod")
+    return Target(resources=(_resources("", "pods"),), condition=condition, subject=f"{component} pod")
 
 
 def _resources(group: str, plural: str) -> Manifest:
@@ -276,10 +278,10 @@ def _containers(condition: str, text: str) -> str:
     return f"({_ALL_CONTAINERS}).filter(c, {condition}).map(c, {text})"
 
 
-def _lists(items: str, condition: str, text: str) -> str:
+def _filter_map(items: str, condition: str, text: str) -> str:
     return f"{items}.filter(v, {condition}).map(v, {text})"
 
 
-def _texts(values: Iterable[str]) -> str:
-    """Return a CEL list of texts. CEL has the same escapes as JSON."""
+def _cel_list(values: Iterable[str]) -> str:
+    """Return a CEL list of strings. CEL has the same escapes as JSON."""
     return json.dumps(list(values))

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-_USUAL: Final = ("aws", "amazonaws.com")
+_DEFAULT_PARTITION: Final = ("aws", "amazonaws.com")
 _PARTITIONS: Final = {
     "cn-": ("aws-cn", "amazonaws.com.cn"),
     "eu-isoe-": ("aws-iso-e", "cloud.adc-e.uk"),
@@ -16,7 +16,7 @@ _PARTITIONS: Final = {
     "us-isof-": ("aws-iso-f", "csp.hci.ic.gov"),
 }
 """Partition and DNS suffix by the prefix of a region's name."""
-_SUFFIXES: Final = tuple(sorted({suffix for _, suffix in (_USUAL, *_PARTITIONS.values())}))
+_SUFFIXES: Final = tuple(sorted({suffix for _, suffix in (_DEFAULT_PARTITION, *_PARTITIONS.values())}))
 _REGISTRY: Final = re.compile(
     rf"(\d{{12}})\.dkr\.ecr(?:-fips)?\.([a-z0-9-]+)\.(?:{'|'.join(map(re.escape, _SUFFIXES))})"
 )
@@ -55,14 +55,14 @@ class Cloud:
 
     @property
     def _parts(self) -> tuple[str, str]:
-        found = [parts for prefix, parts in _PARTITIONS.items() if self.region.startswith(prefix)]
-        return found[0] if found else _USUAL
+        matches = [parts for prefix, parts in _PARTITIONS.items() if self.region.startswith(prefix)]
+        return matches[0] if matches else _DEFAULT_PARTITION
 
 
 def of_registry(host: str) -> Cloud | None:
     """Return the account and region of an ECR registry; None for other registries."""
-    found = _REGISTRY.fullmatch(host)
-    return Cloud(account=found[1], region=found[2]) if found else None
+    match = _REGISTRY.fullmatch(host)
+    return Cloud(account=match[1], region=match[2]) if match else None
 
 
 def is_aws(endpoint: str) -> bool:

@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from components.manifests.containers import Compute
-from components.manifests.function import LONGEST_TIMEOUT, TIMEOUT_MARGIN
+from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.trigger import IN_BACKGROUND, compute_annotations
 
@@ -35,8 +35,8 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
     Its delivery applies to every Trigger without one, and no Trigger of the platform has one.
     `dead_letters` is the destination of undeliverable events.
     """
-    chosen = {"eventing.knative.dev/broker.class": BROKER_CLASS}
-    annotations = {**IN_BACKGROUND, **chosen, **compute_annotations(INGRESS)}
+    broker_class = {"eventing.knative.dev/broker.class": BROKER_CLASS}
+    annotations = {**IN_BACKGROUND, **broker_class, **compute_annotations(INGRESS)}
     spec = {
         "config": {
             "apiVersion": "eventing.knative.dev/v1alpha1",
@@ -49,7 +49,7 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
             "backoffPolicy": "exponential",
             "backoffDelay": f"PT{RETRY_SECONDS}S",
             # With a shorter timeout, an event would be delivered again while its function still runs.
-            "timeout": f"PT{LONGEST_TIMEOUT + TIMEOUT_MARGIN}S",
+            "timeout": f"PT{MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN}S",
             "deadLetterSink": dead_letters,
         },
     }

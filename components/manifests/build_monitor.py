@@ -36,9 +36,10 @@ USER: Final = 1000
 def container(
     args: "BuildArgs", *, watched: str, pushed_image: str, output: Manifest, cpu_limit: int = 0
 ) -> Manifest:
-    """Return the container. `watched` is the name of the one that builds, `output` the folder of its results.
+    """Return the monitor's container.
 
-    `pushed_image` is the image's name for pods, if it is another. `cpu_limit` replaces the usual one.
+    `watched` is the name of the build container, and `output` is the mount of its results. `pushed_image` is
+    the image's name as seen from pods, if it differs. `cpu_limit` overrides the default.
     """
     compute = dataclasses.replace(MONITOR_COMPUTE, cpu_limits=cpu_limit or MONITOR_COMPUTE.cpu_limits)
     scanned = [scan.mount()] if args.scan else []
@@ -75,8 +76,8 @@ def _environment(args: "BuildArgs", watched: str, pushed_image: str, output: Man
         "KUBE_CA_FILE": f"{_API_PATH}/ca.crt",
         **(scan.monitor_variables(args.scan) if args.scan else {}),
     }
-    own = [from_field("POD_NAME", "metadata.name"), from_field("POD_NAMESPACE", "metadata.namespace")]
-    return [*variables(values), *own]
+    pod_fields = [from_field("POD_NAME", "metadata.name"), from_field("POD_NAMESPACE", "metadata.namespace")]
+    return [*variables(values), *pod_fields]
 
 
 def api_volume() -> Manifest:

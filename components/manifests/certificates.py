@@ -13,7 +13,7 @@ from components.manifests.metadata import Manifest, manifest_of, platform_labels
 
 LIFETIME: Final = "2160h0m0s"
 RENEW_BEFORE: Final = "720h0m0s"
-"""30 days before expiry (contract, section 7). Durations have cert-manager's canonical form."""
+"""30 days before expiry. Durations have cert-manager's canonical form."""
 
 AUTHORITY_LIFETIME: Final = "87600h0m0s"
 

@@ -44,7 +44,7 @@ TMP: Final = {"name": "tmp", "mountPath": "/tmp"}  # noqa: S108 - inside the con
 
 
 def literal(value: Any) -> Any:
-    """Escape a text for a container spec.
+    """Escape a string for a container spec.
 
     Outputs are unchanged: names from a cloud contain no dollar sign.
     """
@@ -72,7 +72,7 @@ def from_secret(name: str, secret: str, key: str) -> Manifest:
 
 
 def secret_volume(name: str, secret: Any, files: Mapping[str, str] | None = None) -> Manifest:
-    """Return a volume for the pod's group with all keys, or `files` by key. The kubelet keeps it current."""
+    """Return a group-readable volume with all keys of a Secret, or only `files`."""
     items = {"items": [{"key": key, "path": path} for key, path in files.items()]} if files else {}
     return {"name": name, "secret": {"secretName": secret, "defaultMode": 0o440, **items}}
 
@@ -84,10 +84,10 @@ def read_only(volume: str, folder: str) -> Manifest:
 
 def plain_values(container: Mapping[str, Any]) -> dict[str, str]:
     """Return a container's plain variables, unescaped. Values from other sources are empty."""
-    return {each["name"]: each.get("value", "").replace("$$", "$") for each in container.get("env") or ()}
+    return {entry["name"]: entry.get("value", "").replace("$$", "$") for entry in container.get("env") or ()}
 
 
-def on_nodes_of(architecture: str) -> Manifest:
+def architecture_selector(architecture: str) -> Manifest:
     """Return a pod spec's node selector for an architecture. Empty: any."""
     return {"nodeSelector": {"kubernetes.io/arch": architecture}} if architecture else {}
 

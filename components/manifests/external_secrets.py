@@ -17,9 +17,9 @@ KINDS: Final = (STORAGE, STATE, REGISTRY, RABBITMQ)
 registry credentials, and the credentials of RabbitMQ's users."""
 
 REFRESH: Final = "1h0m0s"
-"""Refresh interval (contract, section 7), in the operator's canonical form."""
+"""Refresh interval, in the operator's canonical form."""
 
-_ONLY_IN_URLS: Final = (
+_URL_SAFE_PASSWORD_CHECK: Final = (
     '{{ if not (regexMatch "^[A-Za-z0-9._:~!$&\'()*+,;=@-]+$" .password) }}{{ fail "eventing-rabbitmq '
     'puts this password into a URL: use only letters, digits and -._~" }}{{ end }}'
 )
@@ -32,7 +32,7 @@ STORES: Final = ("ClusterSecretStore", "SecretStore")
 _READ_BY_OPERATOR: Final = {"rabbitmq.com/topology-operator": "true"}
 """Label that RabbitMQ's topology operator requires on Secrets (rabbitmq/messaging-topology-operator,
 api/v1beta1/labels.go)."""
-_UNTIL_THERE: Final = {"pulumi.com/waitFor": "condition=Ready", "pulumi.com/timeoutSeconds": "120"}
+_WAIT_UNTIL_READY: Final = {"pulumi.com/waitFor": "condition=Ready", "pulumi.com/timeoutSeconds": "120"}
 """Makes `up` wait for the Secret: the operator's webhook rejects a User without one
 (internal/webhook/v1beta1/label_validation.go)."""
 
@@ -57,7 +57,7 @@ class Stored:
     """Whether RabbitMQ's topology operator reads the Secret."""
 
 
-def planned(
+def stored_secrets(
     kinds: Sequence[str], prefix: str, users: Sequence[str], connection: Mapping[str, str]
 ) -> list[Stored]:
     """Return the Secrets of some KINDS.
@@ -65,7 +65,7 @@ def planned(
     `users` are RabbitMQ's. `connection` has further keys for the Secret of a RabbitmqSource.
     """
     keys = (kaniko.ACCESS_KEY_ID, kaniko.SECRET_ACCESS_KEY)
-    of_kind = {
+    by_kind = {
         STORAGE: [Stored(name=kaniko.STORAGE_SECRET, entry=f"{prefix}/storage", keys=keys)],
         STATE: [Stored(name=STATE_SECRET, entry=f"{prefix}/state", keys=(PASSPHRASE,))],
         REGISTRY: [
@@ -78,7 +78,7 @@ def planned(
             for use in ("pull", "push")
         ],
     }
-    of_users = [
+    user_secrets = [
         Stored(
             name=rabbitmq_topology.stored_secret(user),
             entry=f"{prefix}/rabbitmq/{user}",
@@ -90,7 +90,7 @@ def planned(
         )
         for user in (users if RABBITMQ in kinds else ())
     ]
-    return [stored for kind in kinds for stored in of_kind.get(kind, ())] + of_users
+    return [stored for kind in kinds for stored in by_kind.get(kind, ())] + user_secrets
 
 
 def external_secret(stored: Stored, namespace: Any, *, store: str, store_kind: str) -> Manifest:
@@ -109,14 +109,16 @@ def external_secret(stored: Stored, namespace: Any, *, store: str, store_kind: s
             for key in stored.keys
         ],
     }
-    metadata = platform_meta(stored.name, namespace, "secrets", _UNTIL_THERE if stored.imported else None)
+    metadata = platform_meta(
+        stored.name, namespace, "secrets", _WAIT_UNTIL_READY if stored.imported else None
+    )
     return manifest_of("external-secrets.io/v1", "ExternalSecret", metadata, spec=spec)
 
 
 def _template(stored: Stored) -> Manifest:
     data = {key: f"{{{{ .{_variable(key)} }}}}" for key in stored.keys}
     if stored.in_url:
-        data["password"] = _ONLY_IN_URLS + data["password"]
+        data["password"] = _URL_SAFE_PASSWORD_CHECK + data["password"]
     return {
         "engineVersion": "v2",
         "type": stored.type,

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.trigger import trigger
-from components.naming import MAX_LABEL, cleaned, digest
+from components.naming import MAX_LABEL, digest, sanitize
 
 if TYPE_CHECKING:
     import pulumi
@@ -186,11 +186,13 @@ def _receiver(args: GitopsArgs, receiver: str) -> Manifest:
         "type": args.receiver,
         **({"events": list(EVENTS[CDEVENTS][receiver])} if is_cdevents else {}),
         "secretRef": {"name": token_secret(args)},
-        "resources": [{"apiVersion": KINDS[each["kind"]], **each} for each in _resources(args)[receiver]],
+        "resources": [
+            {"apiVersion": KINDS[resource["kind"]], **resource} for resource in _resources(args)[receiver]
+        ],
     }
-    if receiver == SECURITY:  # only critical alerts ask for a remediation
-        data, within = ("req.customData", "has(req.customData) && ") if is_cdevents else ("req", "")
-        spec["resourceFilter"] = f"{within}has({data}.severity) && {data}.severity == 'critical'"
+    if receiver == SECURITY:  # only critical alerts trigger a remediation
+        data, guard = ("req.customData", "has(req.customData) && ") if is_cdevents else ("req", "")
+        spec["resourceFilter"] = f"{guard}has({data}.severity) && {data}.severity == 'critical'"
     return _object(f"{_NOTIFICATION}/v1", "Receiver", receiver_name(receiver, args.environment), args, spec)
 
 
@@ -199,8 +201,11 @@ def _resources(args: GitopsArgs) -> dict[str, list[Manifest]]:
     images = FluxResource(kind="ImageRepository", name=images_name(args.environment))
     listed = {LIFECYCLE: args.lifecycle_resources, BUILD: (images,), SECURITY: args.security_resources}
     return {
-        receiver: [{**vars(each), "namespace": each.namespace or args.flux_namespace} for each in found]
-        for receiver, found in listed.items()
+        receiver: [
+            {**vars(resource), "namespace": resource.namespace or args.flux_namespace}
+            for resource in resources
+        ]
+        for receiver, resources in listed.items()
     }
 
 
@@ -229,7 +234,7 @@ def trigger_count(receiver: str) -> int:
 def trigger_name(receiver: str, event_type: str) -> str:
     """Return the name of a Trigger for a Receiver and an event type."""
     suffix = re.sub(r"^(network\.notifi|io\.knative|dev\.cdevents)\.(lambda\.)?", "", event_type)
-    name = cleaned(f"flux-{receiver}-{suffix}", len(suffix) + MAX_LABEL)
+    name = sanitize(f"flux-{receiver}-{suffix}", len(suffix) + MAX_LABEL)
     return name if len(name) <= MAX_LABEL else f"{name[: MAX_LABEL - 9]}-{digest(receiver, event_type)}"
 
 
@@ -261,7 +266,7 @@ def alerts(args: GitopsArgs) -> dict[str, Manifest]:
     """Return the Provider and the Alert for errors of the reconciled resources."""
     name = f"knative-lambda-{args.environment}"
     version = f"{_NOTIFICATION}/v1beta3"
-    sources = {tuple(each.values()): each for listed in _resources(args).values() for each in listed}
+    sources = {tuple(source.values()): source for listed in _resources(args).values() for source in listed}
     provider = {"type": args.alert_type, "secretRef": {"name": alert_secret(args.environment)}}
     alert = {
         "providerRef": {"name": name},

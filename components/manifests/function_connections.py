@@ -1,4 +1,4 @@
-"""What functions reach beside port 443, by name: a label of their pods, and a policy that selects it."""
+"""Named egress connections of functions, other than port 443. Each is a pod label and a policy."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -8,16 +8,16 @@ from components.manifests.metadata import THIRD_PARTY, Manifest
 
 _LABEL: Final = "connection.notifi.network/"
 FUNCTIONS: Final = "functions"
-"""Connection that every environment has: functions of the same third party, by way of the service."""
+"""The connection that every environment has: to the same tenant's functions, through the control plane."""
 
 
 class NoPods(ValueError):
-    """A policy cannot select what a Service leads to."""
+    """A NetworkPolicy cannot select the pods behind a Service."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Connection:
-    """A place that functions reach if they name it."""
+    """A destination that functions can reach if they request it by name."""
 
     name: str
     port: int
@@ -27,12 +27,12 @@ class Connection:
     network: str = ""
     """Network in CIDR notation. Empty: a Service."""
     third_parties: tuple[str, ...] = ()
-    """Third parties whose functions may have it. Empty: all."""
+    """Tenants whose functions may use it. Empty: all."""
     all_functions: bool = False
-    """Whether functions have it without naming it."""
+    """Whether functions get it without requesting it."""
 
     def is_for(self, third_party_id: str) -> bool:
-        """Return whether functions of a third party may have it."""
+        """Return whether a tenant's functions may use it."""
         return not self.third_parties or third_party_id in self.third_parties
 
 
@@ -41,37 +41,39 @@ def labels(names: Iterable[str]) -> dict[str, str]:
     return {f"{_LABEL}{name}": "true" for name in names}
 
 
-def named(given: Mapping[str, str]) -> list[str]:
+def names_from_labels(pod_labels: Mapping[str, str]) -> list[str]:
     """Return the connections of pods with these labels."""
-    return [name.removeprefix(_LABEL) for name in given if name.startswith(_LABEL)]
+    return [name.removeprefix(_LABEL) for name in pod_labels if name.startswith(_LABEL)]
 
 
-def holders(connection: Connection, functions: Manifest) -> Manifest:
-    """Return the selector of the pods that have a connection, out of those of all functions."""
-    asked = {} if connection.all_functions else labels([connection.name])
-    owners = {"key": THIRD_PARTY, "operator": "In", "values": list(connection.third_parties)}
+def pod_selector(connection: Connection, functions: Manifest) -> Manifest:
+    """Narrow the selector of all functions' pods to those that have a connection."""
+    requested = {} if connection.all_functions else labels([connection.name])
+    tenants = {"key": THIRD_PARTY, "operator": "In", "values": list(connection.third_parties)}
     return {
-        "matchLabels": {**functions["matchLabels"], **asked},
-        **({"matchExpressions": [owners]} if connection.third_parties else {}),
+        "matchLabels": {**functions["matchLabels"], **requested},
+        **({"matchExpressions": [tenants]} if connection.third_parties else {}),
     }
 
 
-def behind(connection: Connection, service: Manifest | None) -> dict[str, Any]:
+def service_backends(connection: Connection, service: Manifest | None) -> dict[str, Any]:
     """Return the labels and the port of a Service's pods, as policies see them, from its `spec`.
 
     Raises NoPods.
     """
     spec, (namespace, name) = service or {}, connection.service or ("", "")
-    what = f"functionConnections: {connection.name} refers to the Service {name} in the namespace {namespace}"
+    subject = (
+        f"functionConnections: {connection.name} refers to the Service {name} in the namespace {namespace}"
+    )
     if not spec.get("selector"):
         raise NoPods(
-            f"{what}, which selects no pods; specify the CIDR range of its addresses instead, such as "
+            f"{subject}, which selects no pods; specify the CIDR range of its addresses instead, such as "
             "10.0.0.5/32:5432"
         )
-    ports = {int(each["port"]): each.get("targetPort", each["port"]) for each in spec.get("ports") or ()}
+    ports = {int(entry["port"]): entry.get("targetPort", entry["port"]) for entry in spec.get("ports") or ()}
     if connection.port not in ports:
         raise NoPods(
-            f"{what} on port {connection.port}, but the Service only has the ports "
+            f"{subject} on port {connection.port}, but the Service only has the ports "
             f"{', '.join(map(str, ports))}"
         )
     target = ports[connection.port]

@@ -1,7 +1,7 @@
-"""Environment variables of functions that are the platform's own, because they steer it.
+"""The environment variables that the platform reserves in functions.
 
-Nobody else sets them: a specification that names one is refused, and their values win over those of an image
-and of specifications from before a name was taken. Whatever else the platform sets is a default.
+A specification that sets one is rejected. Their values override those of an image, and those of
+specifications written before the name was reserved. All other variables that the platform sets are defaults.
 """
 
 from dataclasses import dataclass, fields
@@ -9,8 +9,8 @@ from typing import Final
 
 
 @dataclass(frozen=True, kw_only=True)
-class Own:
-    """Those of every function. None: not set. Empty: as if not set, and an image cannot set it either."""
+class ReservedVariables:
+    """The variables of every function. None: not set. Empty: not set, and an image cannot set it."""
 
     THIRD_PARTY_ID: str
     PARSER_ID: str
@@ -25,17 +25,17 @@ class Own:
 
 
 @dataclass(frozen=True, kw_only=True)
-class OwnOfDurable:
-    """Those of durable functions. Others may set the ones of AWS, which its other tools read too."""
+class DurableVariables:
+    """The variables of durable functions. Other functions may set the AWS ones, for AWS tools."""
 
     DURABLE: str = "true"
     AWS_ENDPOINT_URL_LAMBDA: str
-    """Leads AWS's durable execution SDKs to the service."""
+    """Points the AWS durable execution SDKs to the control plane."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class OwnOfPublic:
-    """Those of public functions, which have the wrapper guard requests from outside."""
+class PublicVariables:
+    """The variables of public functions, with which the wrapper authenticates external requests."""
 
     FUNCTION_PUBLIC_URL: str
     FUNCTION_TOKEN_FROM: str
@@ -44,7 +44,7 @@ class OwnOfPublic:
     """Name of the variable with the keys of their signatures."""
 
 
-RESERVED: Final = frozenset(each.name for each in fields(Own)) | {
+RESERVED: Final = frozenset(each.name for each in fields(ReservedVariables)) | {
     "K_CONFIGURATION",
     "K_REVISION",
     "K_SERVICE",
@@ -52,13 +52,13 @@ RESERVED: Final = frozenset(each.name for each in fields(Own)) | {
     "KNATIVE_LAMBDA_TRIAL",
     "PORT",
 }
-"""Names that a specification cannot set, with those that Knative sets, and those of kept calls and trials."""
+"""Names that a specification cannot set, including those of Knative, invocation history and replay tests."""
 
-RESERVED_IF_DURABLE: Final = RESERVED | {each.name for each in fields(OwnOfDurable)}
+RESERVED_IF_DURABLE: Final = RESERVED | {each.name for each in fields(DurableVariables)}
 """Names that the specification of a durable function cannot set."""
 
 
-def refusal(name: str) -> str:
-    """Return why a specification cannot have a name, and what to do."""
+def reserved_name_message(name: str) -> str:
+    """Return the error message for a reserved name."""
     remedy = f"choose another name, or remove the variable (deploy with `--unset {name}`)"
     return f"{name} is reserved by the platform; {remedy}"

@@ -19,7 +19,7 @@ CONTEXT_KEYS: Final = "build-context/*"
 """Keys of build contexts, see `naming.context_folder`."""
 
 RECORD_KEYS: Final = ("builds/*", "runs/*", "logs/*")
-"""Keys of builds, failed calls and functions' log lines in the context bucket. Builds cannot read them."""
+"""Keys of builds, failed invocations and function logs in the context bucket. Builds cannot read them."""
 
 PROVENANCE_KEYS: Final = "provenance/*"
 """Keys of provenance records in the context bucket."""
@@ -93,11 +93,11 @@ def trust(provider_arn: str, namespace: str, account: str) -> Manifest:
 
 def service_policy(places: Places) -> Manifest:
     """Return the automation service's permissions: read code, store contexts and states, manage images."""
-    cloud, found = places.cloud, list[Manifest]()
+    cloud, statements = places.cloud, list[Manifest]()
     if buckets := places.buckets:
         source, context, state = map(cloud.bucket_arn, (buckets.source, buckets.context, buckets.state))
         write = ["s3:GetObject", "s3:PutObject"]
-        found += [
+        statements += [
             _allow("ListBuckets", ["s3:ListBucket"], [source, context, state]),
             _allow("ReadSource", ["s3:GetObject"], [f"{source}/*"]),
             _allow("KeepContexts", [*write, "s3:DeleteObject"], [f"{context}/{CONTEXT_KEYS}"]),
@@ -105,37 +105,39 @@ def service_policy(places: Places) -> Manifest:
             _allow("KeepProvenance", write, [f"{context}/{PROVENANCE_KEYS}"]),
             _allow("KeepStates", [*write, "s3:DeleteObject"], [f"{state}/*"]),
             _allow("KnowVersions", ["s3:GetBucketVersioning"], [state]),
-            *_by_way_of(cloud.host("s3"), "UseKey", ["kms:Decrypt", "kms:GenerateDataKey"], buckets),
+            *_allow_key_via(cloud.host("s3"), "UseKey", ["kms:Decrypt", "kms:GenerateDataKey"], buckets),
         ]
     if repositories := places.repositories:
         functions = _arns(cloud, repositories.functions, f"{repositories.functions}/*")
-        own = functions + _arns(cloud, repositories.cache)
-        # What creating an encrypted repository takes (ECR, "Encryption at rest").
+        managed = functions + _arns(cloud, repositories.cache)
+        # Required to create an encrypted repository (ECR, "Encryption at rest").
         grants = ["kms:CreateGrant", "kms:DescribeKey", "kms:RetireGrant"]
-        found += [
-            _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], own),
-            _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], own),
-            *_by_way_of(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
+        statements += [
+            _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], managed),
+            _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], managed),
+            *_allow_key_via(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
             *([_allow("PushImages", _PUSH, functions), _authorize()] if places.service_pushes else []),
         ]
-    return _policy(found)
+    return _policy(statements)
 
 
 def build_policy(places: Places) -> Manifest:
     """Return a build's permissions: read contexts, push functions' images, read and write the layer cache."""
-    cloud, found = places.cloud, list[Manifest]()
+    cloud, statements = places.cloud, list[Manifest]()
     if buckets := places.buckets:
         contexts = f"{cloud.bucket_arn(buckets.context)}/{CONTEXT_KEYS}"
-        found.append(_allow("ReadContexts", ["s3:GetObject"], [contexts]))
-        found += _by_way_of(cloud.host("s3"), "UseKey", ["kms:Decrypt"], buckets)
+        statements.append(_allow("ReadContexts", ["s3:GetObject"], [contexts]))
+        statements += _allow_key_via(cloud.host("s3"), "UseKey", ["kms:Decrypt"], buckets)
     if repositories := places.repositories:
         pushed = _arns(cloud, repositories.functions, f"{repositories.functions}/*", repositories.cache)
-        found.append(_allow("PushImages", _PUSH, pushed))
+        statements.append(_allow("PushImages", _PUSH, pushed))
         if repositories.upstream_prefix:  # the first pull through ECR's cache creates a repository
             fetch = [*_PULL, "ecr:BatchImportUpstreamImage", "ecr:CreateRepository"]
-            found.append(_allow("FetchBaseImages", fetch, _arns(cloud, f"{repositories.upstream_prefix}/*")))
-        found.append(_authorize())
-    return _policy(found)
+            statements.append(
+                _allow("FetchBaseImages", fetch, _arns(cloud, f"{repositories.upstream_prefix}/*"))
+            )
+        statements.append(_authorize())
+    return _policy(statements)
 
 
 def gitops_policy(places: Places) -> Manifest:
@@ -146,10 +148,12 @@ def gitops_policy(places: Places) -> Manifest:
     return _policy([_allow("ReadTags", ["ecr:BatchGetImage", "ecr:ListImages"], arns), _authorize()])
 
 
-def _by_way_of(service: str, sid: str, actions: list[str], place: Buckets | Repositories) -> list[Manifest]:
-    """Return the permission to use a place's key, if it has one, through a service only."""
+def _allow_key_via(
+    service: str, sid: str, actions: list[str], resource: Buckets | Repositories
+) -> list[Manifest]:
+    """Return the permission to use a resource's KMS key, if any, through one AWS service only."""
     condition = {"Condition": {"StringEquals": {"kms:ViaService": service}}}
-    return [_allow(sid, actions, [place.kms_key_arn]) | condition] if place.kms_key_arn else []
+    return [_allow(sid, actions, [resource.kms_key_arn]) | condition] if resource.kms_key_arn else []
 
 
 def _authorize() -> Manifest:

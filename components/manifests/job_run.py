@@ -1,7 +1,7 @@
-"""The Job of a run: a function that is called once, for hours if need be.
+"""The Job of a run: a single invocation of a function that may take hours.
 
-The function runs as a sidecar, with the image, variables and account of its revision, and ends when the
-container that calls it has its answer. So any image that serves events can run as a Job.
+The function runs as a sidecar, with the image, variables and service account of its revision. It stops when
+the calling container has its response. So any image that serves events can run as a Job.
 """
 
 import copy
@@ -32,17 +32,17 @@ COMPONENT: Final = "run"
 RUN: Final = "build.notifi.network/run"
 """Label of a run's Jobs and pods, with its id."""
 TRY: Final = "build.notifi.network/try"
-"""Annotation with the number of the try, from 1."""
+"""Annotation with the attempt number, from 1."""
 LAST_TRY: Final = "build.notifi.network/last-try"
 ASKED_AT: Final = "build.notifi.network/asked-at"
 CALLER: Final = "caller"
 _CALL: Final = "CALL"
-KEPT_SECONDS: Final = 30 * 86_400
-"""How long Kubernetes keeps a Job whose end nobody has recorded: as long as the service may be away."""
-SETTLED_SECONDS: Final = 3600
-"""How long Kubernetes keeps a Job from its end on, once that is recorded."""
+UNRECORDED_TTL_SECONDS: Final = 30 * 86_400
+"""The TTL of a Job whose result is not recorded yet. It is the longest tolerated control plane outage."""
+RECORDED_TTL_SECONDS: Final = 3600
+"""The TTL of a finished Job whose result is recorded."""
 START_SECONDS: Final = 600
-"""Time to find a node, pull the image and start, beside that of the call."""
+"""Time to schedule the pod, pull the image and start, in addition to the invocation's timeout."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -55,11 +55,11 @@ class RunArgs:
     event: str
     """The event as JSON, in structured mode."""
     number: int
-    """Number of the try, from 1."""
+    """The attempt number, from 1."""
     last: int
-    """Number of the last try."""
+    """The number of the last allowed attempt."""
     asked_at: str
-    """Time of the event, RFC 3339: who asked first has his turn first."""
+    """Time of the event, RFC 3339. Earlier requests start first."""
     timeout_seconds: int
     cpu: str
     memory: str
@@ -71,23 +71,23 @@ class RunArgs:
     priority_class: str = ""
     """PriorityClass of its pod. Empty: the default one, which functions have."""
     suspended: bool = False
-    """Whether the Job waits for its turn."""
+    """Whether the Job is queued."""
 
 
 def job(args: RunArgs) -> Manifest:
-    """Return the Job of one try."""
+    """Return the Job of one attempt."""
     function = args.function
-    of_pod = pod_labels(function) | {RUN: args.run_id}
-    labels = {**of_pod, "app.kubernetes.io/component": COMPONENT}
+    template_labels = pod_labels(function) | {RUN: args.run_id}
+    labels = {**template_labels, "app.kubernetes.io/component": COMPONENT}
     annotations = {TRY: str(args.number), LAST_TRY: str(args.last), ASKED_AT: args.asked_at}
     spec = {
         "suspend": args.suspended,
         "backoffLimit": 0,
         "activeDeadlineSeconds": args.timeout_seconds + START_SECONDS,
-        "ttlSecondsAfterFinished": KEPT_SECONDS,
+        "ttlSecondsAfterFinished": UNRECORDED_TTL_SECONDS,
         "template": {
             "metadata": {
-                "labels": of_pod,
+                "labels": template_labels,
                 "annotations": {NUMBER: str(function.number), **UNDISTURBED},
             },
             "spec": _pod(args),
@@ -97,33 +97,39 @@ def job(args: RunArgs) -> Manifest:
     return manifest_of("batch/v1", "Job", metadata, spec=spec)
 
 
-def again(job: Manifest, name: str) -> Manifest:
-    """Return the Job of the next try: a copy of an ended one, whose event tells the handler of it."""
+def retry_job(job: Manifest, name: str) -> Manifest:
+    """Return the Job of the next attempt: a copy with a higher `retryCount` in its event."""
     metadata, spec = job["metadata"], job["spec"]
     number = int(metadata["annotations"][TRY]) + 1
     template = copy.deepcopy(spec["template"])
-    labels = {key: value for key, value in template["metadata"]["labels"].items() if not _is_the_jobs(key)}
+    labels = {
+        key: value
+        for key, value in template["metadata"]["labels"].items()
+        if not _is_job_controller_label(key)
+    }
     template["metadata"] = {"labels": labels, "annotations": template["metadata"].get("annotations", {})}
     (caller,) = template["spec"]["containers"]
     event = json.loads(event_of(caller))
     event["data"].setdefault("metadata", {})["retryCount"] = number - 1
-    others = [each for each in caller["env"] if each["name"] != _CALL]
-    caller["env"] = [variable(_CALL, _text_of(event)), *others]
-    kept = ("backoffLimit", "activeDeadlineSeconds", "ttlSecondsAfterFinished")
-    spec = {"suspend": True, **{key: spec[key] for key in kept}, "template": template}
+    others = [entry for entry in caller["env"] if entry["name"] != _CALL]
+    caller["env"] = [variable(_CALL, _compact_json(event)), *others]
+    copied_keys = ("backoffLimit", "activeDeadlineSeconds", "ttlSecondsAfterFinished")
+    spec = {"suspend": True, **{key: spec[key] for key in copied_keys}, "template": template}
     metadata = {
         "name": name,
         "namespace": metadata["namespace"],
-        "labels": {key: value for key, value in metadata["labels"].items() if not _is_the_jobs(key)},
+        "labels": {
+            key: value for key, value in metadata["labels"].items() if not _is_job_controller_label(key)
+        },
         "annotations": {**metadata["annotations"], TRY: str(number)},
     }
     return manifest_of("batch/v1", "Job", metadata, spec=spec)
 
 
-def _text_of(event: Any) -> str:
-    """Return an event as JSON that is as short as it came: Linux takes 128 KiB for a variable.
+def _compact_json(event: Any) -> str:
+    """Return an event as compact JSON, because Linux limits a variable to 128 KiB.
 
-    Halves of characters, which UTF-8 does not have, stay escaped.
+    Lone surrogates, which UTF-8 cannot encode, stay escaped.
     """
     text = json.dumps(event, ensure_ascii=False, separators=(",", ":"))
     return text.encode(errors="backslashreplace").decode()
@@ -134,7 +140,7 @@ def event_of(caller: Manifest) -> str:
     return plain_values(caller)[_CALL]
 
 
-def _is_the_jobs(label: str) -> bool:
+def _is_job_controller_label(label: str) -> bool:
     """Return whether Kubernetes sets a label for the pods of one Job."""
     return label.endswith(("controller-uid", "job-name"))
 
@@ -158,18 +164,18 @@ def _pod(args: RunArgs) -> Manifest:
 def _function(args: RunArgs) -> Manifest:
     """Return the function's container. Its variables are in it: the shared ConfigMap may change meanwhile."""
     function = args.function
-    own = {"TIMEOUT_SECONDS": str(args.timeout_seconds), "MAX_CONCURRENCY": "1"}
-    values = {**environment(function), **dict(function.variables), **own}
-    told = [*variables(values), *variables_from(function)]
+    overrides = {"TIMEOUT_SECONDS": str(args.timeout_seconds), "MAX_CONCURRENCY": "1"}
+    values = {**environment(function), **dict(function.variables), **overrides}
+    entries = [*variables(values), *variables_from(function)]
     devices = {name: str(count) for name, count in args.devices}
     limits = resources((args.cpu, args.memory), (args.cpu, args.memory))
-    made = container(function)
-    check = {key: value for key, value in made.pop("readinessProbe").items() if not key.endswith("Threshold")}
-    del made["envFrom"]
+    base = container(function)
+    check = {key: value for key, value in base.pop("readinessProbe").items() if not key.endswith("Threshold")}
+    del base["envFrom"]
     return {
-        **made,
+        **base,
         "restartPolicy": "Always",
-        "env": list({each["name"]: each for each in told}.values()),
+        "env": list({entry["name"]: entry for entry in entries}.values()),
         "startupProbe": {**check, "failureThreshold": START_SECONDS},
         "resources": {key: {**value, **devices} for key, value in limits.items()},
     }

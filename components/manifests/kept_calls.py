@@ -1,4 +1,4 @@
-"""What is kept of a function's calls, and how its runtime is told: `runtimes/*/wrapper/kept_calls`."""
+"""The invocation history settings of a function, and the variable that passes them to its runtime."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from typing import Final
 
 VARIABLE: Final = "KNATIVE_LAMBDA_CALLS"
 MASKED: Final = "masked"
-"""What stands for a masked text, and for the value of a Secret."""
+"""The placeholder for a masked string or the value of a Secret."""
 MAX_MASKS: Final = 50
 MASKS_ALLOWED: Final = f"up to {MAX_MASKS} field names, such as email, without dots or spaces"
 
@@ -16,32 +16,32 @@ _NAME: Final = re.compile(r"[\w$@-]{1,64}")
 
 
 @dataclass(frozen=True, kw_only=True)
-class Keeping:
-    """The section `calls` of a specification, or what an environment says for all of its functions."""
+class HistorySettings:
+    """The `calls` section of a specification, or an environment's settings for all functions."""
 
     off: bool = False
-    """Whether only failed calls are recorded."""
+    """Whether only failed invocations are recorded."""
     mask: tuple[str, ...] = ()
-    """Names of fields whose values are kept nowhere, in lower case and sorted."""
+    """Names of fields whose values are never stored, in lower case and sorted."""
     requests: bool = False
-    """Whether the HTTP requests of a call are kept with their answers, for trials."""
+    """Whether an invocation's outgoing HTTP requests and responses are recorded, for replay tests."""
 
-    def within(self, environment: "Keeping") -> "Keeping":
-        """Return what holds in an environment: a function can only have less kept."""
+    def within(self, environment: "HistorySettings") -> "HistorySettings":
+        """Return the effective settings in an environment. A function can only record less."""
         mask = tuple(sorted({*self.mask, *environment.mask}))
-        return Keeping(off=self.off or environment.off, mask=mask, requests=self.requests)
+        return HistorySettings(off=self.off or environment.off, mask=mask, requests=self.requests)
 
     def variables(self, secrets: Iterable[str]) -> dict[str, str]:
-        """Return the runtime's variables; none as a rule, so that an upgrade makes no new revisions.
+        """Return the runtime's variables. Defaults need none, so an upgrade creates no revisions.
 
-        `secrets` are the names of variables from Secrets: addresses and bodies of requests may have them.
+        `secrets` are the names of variables from Secrets, whose values may occur in request URLs and bodies.
         """
-        said = {"mask": self.mask, "requests": self.requests, "secrets": sorted(secrets)}
-        return {} if self == Keeping() else {VARIABLE: json.dumps(False if self.off else said)}
+        settings = {"mask": self.mask, "requests": self.requests, "secrets": sorted(secrets)}
+        return {} if self == HistorySettings() else {VARIABLE: json.dumps(False if self.off else settings)}
 
 
-def masks(names: object) -> tuple[str, ...]:
-    """Return a list of names as `Keeping` has it. Raises ValueError."""
+def parse_masks(names: object) -> tuple[str, ...]:
+    """Return the field names in lower case and sorted. Raises ValueError."""
     if not isinstance(names, list) or len(names) > MAX_MASKS or not all(map(_is_name, names)):
         raise ValueError(f"expected {MASKS_ALLOWED}")
     return tuple(sorted({name.lower() for name in names}))

@@ -1,12 +1,12 @@
-"""What a service mesh adds to an environment's namespace, for policies that would refuse it.
+"""What a service mesh adds to an environment's namespace, so that policies can allow it.
 
-- Istio, in ambient mode: pods stay as they are. The node's ztunnel joins them by port 15008, and the
-  kubelet's probes come from an address of its own (istio/istio, cni/README.md, `HOST_PROBE_SNAT_IP`).
-- Linkerd: a sidecar in each pod, which ends with a Job as its init container. Sidecars reach each other by
-  port 4143 and the control plane by its own ports (linkerd/linkerd2, charts/linkerd-control-plane,
+- Istio in ambient mode does not change pods. The node's ztunnel connects them on port 15008, and the
+  kubelet's probes come from a special address (istio/istio, cni/README.md, `HOST_PROBE_SNAT_IP`).
+- Linkerd adds a native sidecar to each pod, which stops when a Job ends. Sidecars reach each other on port
+  4143, and Linkerd's control plane on its own ports (linkerd/linkerd2, charts/linkerd-control-plane,
   charts/partials: `nativeSidecar`, `outboundTransportMode`, `serviceAccountTokenProjection`).
 
-A connection between pods of a mesh comes by the mesh's port, whatever port it is for.
+Connections between pods in a mesh use the mesh's port, regardless of their target port.
 """
 
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ class Mesh:
     labels: Mapping[str, str] = field(default_factory=dict)
     """Labels that put a namespace into the mesh."""
     annotations: Mapping[str, str] = field(default_factory=dict)
-    """Annotations that do."""
+    """Annotations that put a namespace into the mesh."""
     probes: tuple[str, ...] = ()
     """Networks that the kubelet's probes come from. Empty: from the node, which needs no rule."""
     control_labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)

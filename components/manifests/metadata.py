@@ -57,4 +57,4 @@ UNDISTURBED: Final = {
     "karpenter.sh/do-not-disrupt": "true",
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
 }
-"""Annotations of pods that run to an end: they are not moved to free a node (Karpenter, EKS Auto Mode)."""
+"""Annotations that keep autoscalers from evicting a run-to-completion pod (Karpenter, EKS Auto Mode)."""

@@ -1,26 +1,26 @@
-"""NetworkPolicies of an environment's namespace. All traffic is denied but for the contract's exceptions.
+"""NetworkPolicies of an environment's namespace. Traffic is denied unless a rule allows it.
 
 The policies select pods by the platform's labels, and by those of operators that create pods here:
-
-- a Broker's ingress and its Triggers' dispatchers have `eventing.knative.dev/broker` and `…/brokerRole`:
-  `ingress` on port 8080, `dispatcher` and `dispatcher-dlq`, metrics on 9090 (eventing-rabbitmq at bd1ee99,
-  pkg/reconciler/broker/resources/{ingress,dispatcher}.go, pkg/reconciler/trigger/resources/dispatcher.go);
-- the activator and the autoscaler are `app: activator` and `app: autoscaler` in Knative's namespace (serving,
-  config/core/deployments); queue-proxy takes requests on 8012 and 8013, the autoscaler reads its metrics
-  on 9090 and Prometheus on 9091 (serving, pkg/networking/constants.go);
-- the adapter of all PingSources is `eventing.knative.dev/source: ping-source-controller` in the namespace of
-  Eventing (its config/core/deployments/pingsource-mt-adapter.yaml);
-- a RabbitmqSource's adapter has `eventing.knative.dev/SourceName` (eventing-rabbitmq,
-  pkg/reconciler/source/resources/labels.go);
-- RabbitMQ's pods are `app.kubernetes.io/component: rabbitmq` in the cluster's namespace (cluster-operator,
-  internal/metadata/label.go);
-- no label selects DNS on the node or outside the cluster: EKS Auto Mode, NodeLocal DNSCache, Cloud DNS.
+- A Broker's ingress and its Triggers' dispatchers have `eventing.knative.dev/broker` and `…/brokerRole`:
+  `ingress` on port 8080, `dispatcher` and `dispatcher-dlq`, with metrics on 9090 (eventing-rabbitmq at
+  bd1ee99, pkg/reconciler/broker/resources/{ingress,dispatcher}.go,
+  pkg/reconciler/trigger/resources/dispatcher.go).
+- The activator and the autoscaler are `app: activator` and `app: autoscaler` in Knative's namespace (serving,
+  config/core/deployments). queue-proxy accepts requests on 8012 and 8013. The autoscaler reads its metrics on
+  9090, and Prometheus on 9091 (serving, pkg/networking/constants.go).
+- The adapter of all PingSources is `eventing.knative.dev/source: ping-source-controller` in Eventing's
+  namespace (config/core/deployments/pingsource-mt-adapter.yaml).
+- A RabbitmqSource's adapter has `eventing.knative.dev/SourceName` (eventing-rabbitmq,
+  pkg/reconciler/source/resources/labels.go).
+- RabbitMQ's pods are `app.kubernetes.io/component: rabbitmq` in its namespace (cluster-operator,
+  internal/metadata/label.go).
+- No label selects DNS on the node or outside the cluster: EKS Auto Mode, NodeLocal DNSCache, Cloud DNS.
 
 In Cilium an `ipBlock` matches neither nodes nor pods, unless `policyCIDRMatchMode` is `nodes`. Only a rule
 without `to` reaches a node there, so DNS and the API server's port 6443 have such rules.
 
-The kubelet's probes need no rule: traffic between a node and its own pods is always allowed. In a mesh peers
-reach a pod by the mesh's port, too, and a policy does not see what port the connection is for.
+The kubelet's probes need no rule: traffic between a node and its own pods is always allowed. In a mesh, peers
+also reach a pod on the mesh's port, and a policy cannot see the target port.
 """
 
 import ipaddress
@@ -48,7 +48,7 @@ POD_IDENTITY: Final = ("169.254.170.23/32", "fd00:ec2::23/128")
 
 EVERYWHERE: Final = ("0.0.0.0/0", "::/0")
 INTERNET: Final = "internet"
-"""All addresses but those of private networks, which clusters give to pods, Services and nodes."""
+"""All addresses except the private networks that clusters use for pods, Services and nodes."""
 _PRIVATE: Final = (
     "10.0.0.0/8",
     "100.64.0.0/10",
@@ -64,10 +64,10 @@ HTTP: Final = 8080
 DURABLE_HTTP: Final = 8081
 """Port of the automation service for durable functions, which may reach none of its others."""
 BROKER_HTTP: Final = 8082
-"""Port of the automation service for all events of the Broker, which start functions of every third party.
+"""The automation service's port for all of the Broker's events, which can invoke any tenant's functions.
 
-They cannot be signed. Knative's namespace reaches the first port, and its gateway with it, so the Broker's
-dispatchers have this one to themselves.
+These events cannot be signed. The main port is reachable from Knative's namespace, including its gateway, so
+this port is reserved for the Broker's dispatchers.
 """
 SECURE_HTTP: Final = 8443
 """HTTPS port of the automation service, the functions and the Broker's ingress."""
@@ -94,10 +94,10 @@ _FLUX_RECEIVERS: Final = 9292
 """Port of notification-controller behind the Service `webhook-receiver` (config/manager/deployment.yaml)."""
 _NOTIFI_GRPC: Final = 4000
 _NOTIFI_HTTP: Final = 5000
-_BUT_TRIALS: Final[Manifest] = {
+_EXCEPT_TRIALS: Final[Manifest] = {
     "matchExpressions": [{"key": "app.kubernetes.io/component", "operator": "NotIn", "values": ["trial"]}]
 }
-"""All pods but those of trials, which reach nothing."""
+"""All pods except those of replay tests, which have no network access."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -150,9 +150,9 @@ class NetworkArgs:
     mesh: Mesh | None = None
     """Service mesh of the namespace."""
     connections: tuple[Connection, ...] = ()
-    """What functions may reach beside port 443, if they name it."""
+    """Connections that functions may request by name, in addition to port 443."""
     functions_https: tuple[str, ...] = EVERYWHERE
-    """Networks that functions reach on port 443 without naming them, or INTERNET."""
+    """Networks that all functions can reach on port 443, or INTERNET."""
     package_indexes: tuple[str, ...] = ()
     """URLs of package indexes. Builds may connect to their ports."""
 
@@ -160,42 +160,50 @@ class NetworkArgs:
 def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -> dict[str, Manifest]:
     """Return the policies by purpose. Their names are `knative-lambda-{key}`.
 
-    `pods` has what is behind the Service of a connection, by the connection's name, as
-    `function_connections.behind` returns it.
+    `pods` maps the name of each connection to the result of `function_connections.service_backends`.
     """
     rules: dict[str, tuple[Manifest, list[Manifest], list[Manifest]]] = {
         "default-deny": ({}, [], []),
-        "dns": (_BUT_TRIALS, [], [_dns()]),
-        "functions": (_ours("function"), _into_functions(args), _out_of_functions(args)),
-        "builds": (_ours("build"), [], _out_of_builds(args)),
-        "service": (_ours("service"), _into_service(args), _out_of_service(args)),
+        "dns": (_EXCEPT_TRIALS, [], [_dns()]),
+        "functions": (_component_selector("function"), _function_ingress(args), _function_egress(args)),
+        "builds": (_component_selector("build"), [], _build_egress(args)),
+        "service": (_component_selector("service"), _service_ingress(args), _service_egress(args)),
         # A replay publishes the event where it came from.
-        "dead-letters": (_ours("dead-letters"), _into_dead_letters(args), [*_events(args), _rabbitmq(args)]),
+        "dead-letters": (
+            _component_selector("dead-letters"),
+            _dead_letters_ingress(args),
+            [*_events(args), _rabbitmq(args)],
+        ),
     }
     if args.consumer:
-        rules["consumer"] = (_ours("consumer"), _into_consumer(args), _out_of_consumer(args))
+        rules["consumer"] = (_component_selector("consumer"), _consumer_ingress(args), _consumer_egress(args))
     else:
         scraped = [_metrics(args, _BROKER_METRICS)]
-        rules["broker-ingress"] = (_broker(args, ["ingress"]), _into_broker(args), [_rabbitmq(args)])
-        rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), scraped, _out_of_dispatchers(args))
+        rules["broker-ingress"] = (_broker(args, ["ingress"]), _broker_ingress(args), [_rabbitmq(args)])
+        rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), scraped, _dispatcher_egress(args))
         rules["source"] = (_source(args), scraped, [_rabbitmq(args), *_events(args)])
     if args.gateway_labels:  # only an environment with public functions names its gateway's pods
-        gateway = _elsewhere(args.ingress_namespace, dict(args.gateway_labels))
+        gateway = _namespace_peer(args.ingress_namespace, dict(args.gateway_labels))
         solvers = {"matchLabels": dict(acme_solver.LABELS)}
         rules["acme-solver"] = (solvers, [_from([gateway], acme_solver.PORT)], [])
-    for each in args.connections:
-        holders = function_connections.holders(each, _ours("function"))
-        rules[f"connection-{each.name}"] = (holders, [], [_connected(each, (pods or {}).get(each.name))])
+    for connection in args.connections:
+        selector = function_connections.pod_selector(connection, _component_selector("function"))
+        rules[f"connection-{connection.name}"] = (
+            selector,
+            [],
+            [_connection_egress(connection, (pods or {}).get(connection.name))],
+        )
     if args.mesh:
         port = args.mesh.port
         rules = {
-            key: (pods, _by_mesh(into, port), _by_mesh(out, port)) for key, (pods, into, out) in rules.items()
+            key: (pods, _with_mesh_port(ingress, port), _with_mesh_port(egress, port))
+            for key, (pods, ingress, egress) in rules.items()
         }
-        rules["mesh"] = (_BUT_TRIALS, *_of_mesh(args.mesh))
+        rules["mesh"] = (_EXCEPT_TRIALS, *_mesh_rules(args.mesh))
     return {key: _policy(key, args.namespace, *rule) for key, rule in rules.items()}
 
 
-def _by_mesh(rules: list[Manifest], port: int) -> list[Manifest]:
+def _with_mesh_port(rules: list[Manifest], port: int) -> list[Manifest]:
     """Return rules that let their pods connect by the mesh's port, too."""
     return [
         {**rule, "ports": [*rule["ports"], *_tcp(port)]}
@@ -205,28 +213,28 @@ def _by_mesh(rules: list[Manifest], port: int) -> list[Manifest]:
     ]
 
 
-def _of_mesh(mesh: Mesh) -> tuple[list[Manifest], list[Manifest]]:
+def _mesh_rules(mesh: Mesh) -> tuple[list[Manifest], list[Manifest]]:
     """Return ingress of probes, and egress to the control plane, in whichever namespace it is."""
     probes = [{"from": [{"ipBlock": {"cidr": cidr}} for cidr in mesh.probes]}] if mesh.probes else []
-    chosen = [
-        {"key": key, "operator": "In", "values": [*found]} for key, found in mesh.control_labels.items()
+    expressions = [
+        {"key": key, "operator": "In", "values": [*values]} for key, values in mesh.control_labels.items()
     ]
-    control = {"namespaceSelector": {}, "podSelector": {"matchExpressions": chosen}}
-    return probes, [_to([control], *mesh.control_ports, mesh.port)] if chosen else []
+    control = {"namespaceSelector": {}, "podSelector": {"matchExpressions": expressions}}
+    return probes, [_to([control], *mesh.control_ports, mesh.port)] if expressions else []
 
 
 def rabbitmq_policy(args: "RabbitmqArgs") -> Manifest:
     """Return the policy of RabbitMQ's pods: clients, operators and metrics in, other nodes both ways."""
     nodes = {"app.kubernetes.io/name": args.cluster, "app.kubernetes.io/component": "rabbitmq"}
-    themselves = _here({"matchLabels": nodes})
-    clients = [_elsewhere(args.client_namespace), _elsewhere(args.publisher_namespace)]
+    peers = _local_peer({"matchLabels": nodes})
+    clients = [_namespace_peer(args.client_namespace), _namespace_peer(args.publisher_namespace)]
     ingress = [
         _from(clients, amqp_port(bool(args.tls_secret))),
-        _from([_elsewhere(args.operator_namespace)], *_RABBITMQ_MANAGEMENT),
+        _from([_namespace_peer(args.operator_namespace)], *_RABBITMQ_MANAGEMENT),
         _metrics(args, *_RABBITMQ_METRICS),
-        _from([themselves], *_RABBITMQ_NODES),
+        _from([peers], *_RABBITMQ_NODES),
     ]
-    egress = [_dns(), _to([themselves], *_RABBITMQ_NODES), *_api_server(args)]
+    egress = [_dns(), _to([peers], *_RABBITMQ_NODES), *_api_server(args)]
     return _policy("rabbitmq", args.namespace, {"matchLabels": nodes}, ingress, egress)
 
 
@@ -249,11 +257,11 @@ def _policy(
     return manifest_of("networking.k8s.io/v1", "NetworkPolicy", metadata, spec=spec)
 
 
-def _into_functions(args: NetworkArgs) -> list[Manifest]:
+def _function_ingress(args: NetworkArgs) -> list[Manifest]:
     """Requests come from the activator or the gateway, never from another pod."""
-    activator = _elsewhere(args.serving_namespace, {"app": "activator"})
-    autoscaler = _elsewhere(args.serving_namespace, {"app": "autoscaler"})
-    gateway = _elsewhere(args.ingress_namespace, dict(args.gateway_labels))
+    activator = _namespace_peer(args.serving_namespace, {"app": "activator"})
+    autoscaler = _namespace_peer(args.serving_namespace, {"app": "autoscaler"})
+    gateway = _namespace_peer(args.ingress_namespace, dict(args.gateway_labels))
     return [
         _from([activator, gateway], *_QUEUE_PROXY),
         _from([autoscaler], _QUEUE_METRICS),
@@ -261,156 +269,178 @@ def _into_functions(args: NetworkArgs) -> list[Manifest]:
     ]
 
 
-def _out_of_functions(args: NetworkArgs) -> list[Manifest]:
-    """Wrappers export traces over HTTP; a parser's own SDK uses the environment's endpoint."""
-    notifi = _to([_elsewhere(args.notifi_namespace)], _NOTIFI_GRPC)
-    collector = _places([args.otlp_endpoint, over_http(args.otlp_endpoint)])
-    service = _to([_here(_ours("service"))], DURABLE_HTTP)
+def _function_egress(args: NetworkArgs) -> list[Manifest]:
+    """Wrappers export traces over HTTP. A function's own SDK uses the environment's endpoint."""
+    notifi = _to([_namespace_peer(args.notifi_namespace)], _NOTIFI_GRPC)
+    collector = _destinations([args.otlp_endpoint, over_http(args.otlp_endpoint)])
+    service = _to([_local_peer(_component_selector("service"))], DURABLE_HTTP)
     https = [_to(_blocks(args.functions_https), HTTPS)] if args.functions_https else []
-    return [*https, *_events(args), service, notifi, *_to_places(collector)]
+    return [*https, *_events(args), service, notifi, *_to_destinations(collector)]
 
 
-def _connected(connection: Connection, pods: Any) -> Manifest:
+def _connection_egress(connection: Connection, pods: Any) -> Manifest:
     """Return egress to what a connection leads to. A policy sees the port of pods, not that of a Service."""
     if connection.service is None:
         return _to(_blocks([connection.network]), connection.port)
-    return _to([_elsewhere(connection.service[0], pods["labels"])], pods["port"])
+    return _to([_namespace_peer(connection.service[0], pods["labels"])], pods["port"])
 
 
-def _out_of_builds(args: NetworkArgs) -> list[Manifest]:
+def _build_egress(args: NetworkArgs) -> list[Manifest]:
     """Registry, storage, Broker, API server, vulnerability database and package indexes.
 
-    `apt-get` takes Debian's packages by plain HTTP and checks their signatures, so Dockerfiles of one's own
-    need port 80. Inside a cluster many answer there without asking who it is, so that stays closed.
+    `apt-get` downloads Debian packages over plain HTTP and verifies their signatures, so custom Dockerfiles
+    need port 80. That port stays closed inside the cluster, where many services on it are unauthenticated.
     """
     database = f"https://{args.scan_database.partition('/')[0]}" if args.scan_database else ""
-    new = _places([database, *args.package_indexes]) - _open_places(args)
+    extra = _destinations([database, *args.package_indexes]) - _storage_and_registry_destinations(args)
     debian = _to(_blocks([INTERNET]), _PLAIN_HTTP)
-    return [*_storage_and_registries(args), *_to_places(new), debian, *_events(args), *_api_server(args)]
+    return [
+        *_storage_and_registries(args),
+        *_to_destinations(extra),
+        debian,
+        *_events(args),
+        *_api_server(args),
+    ]
 
 
-def _into_service(args: NetworkArgs) -> list[Manifest]:
-    brings = _ours("consumer") if args.consumer else _broker(args, _DISPATCHER_ROLES)
-    # Requests through the gateway have a token or a signature, so they use TLS. Where there is none, and
-    # where `subscriberUri` leads the Broker's events there, one in Knative's namespace has the plain port.
-    in_plain = args.ingress_namespace == args.serving_namespace and (
+def _service_ingress(args: NetworkArgs) -> list[Manifest]:
+    dispatchers = _component_selector("consumer") if args.consumer else _broker(args, _DISPATCHER_ROLES)
+    # Requests through the gateway carry a token or a signature, so they use TLS. A gateway in Knative's
+    # namespace may use the plain port if TLS is off, or if `subscriberUri` routes the Broker's events through
+    # it.
+    allows_plain_http = args.ingress_namespace == args.serving_namespace and (
         args.subscriber_uri or not args.rabbitmq_tls
     )
-    plain = (HTTP,) if in_plain else ()
+    plain = (HTTP,) if allows_plain_http else ()
     return [
-        _from([_here(brings)], HTTP, BROKER_HTTP),
-        _from([_elsewhere(args.ingress_namespace)], *plain, SECURE_HTTP),
-        _from([_here(_ours("function"))], DURABLE_HTTP),
+        _from([_local_peer(dispatchers)], HTTP, BROKER_HTTP),
+        _from([_namespace_peer(args.ingress_namespace)], *plain, SECURE_HTTP),
+        _from([_local_peer(_component_selector("function"))], DURABLE_HTTP),
         _metrics(args, HTTP),
     ]
 
 
-def _out_of_service(args: NetworkArgs) -> list[Manifest]:
+def _service_egress(args: NetworkArgs) -> list[Manifest]:
     return [
         *_storage_and_registries(args),
         *_events(args),
         *_api_server(args),
         _rabbitmq(args),
-        _to([_elsewhere(args.notifi_namespace)], _NOTIFI_GRPC, _NOTIFI_HTTP),
-        _to([_here(_ours("dead-letters"))], HTTP),
+        _to([_namespace_peer(args.notifi_namespace)], _NOTIFI_GRPC, _NOTIFI_HTTP),
+        _to([_local_peer(_component_selector("dead-letters"))], HTTP),
         _to(_function_gateways(args), *_GATEWAY),
-        *_to_places(_places([args.otlp_endpoint, args.dead_letter_uri, *args.sink_uris])),
+        *_to_destinations(_destinations([args.otlp_endpoint, args.dead_letter_uri, *args.sink_uris])),
     ]
 
 
-def _into_consumer(args: NetworkArgs) -> list[Manifest]:
-    senders = [_ours(each) for each in ("function", "build", "service", "dead-letters")]
-    return [_from([_here(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
+def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:
+    senders = [
+        _component_selector(component) for component in ("function", "build", "service", "dead-letters")
+    ]
+    return [_from([_local_peer(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 
 
-def _out_of_consumer(args: NetworkArgs) -> list[Manifest]:
+def _consumer_egress(args: NetworkArgs) -> list[Manifest]:
     """RabbitMQ, the automation service or its replacement URL, and functions through their gateway."""
     return [
         _rabbitmq(args),
-        _to([_here(_ours("service"))], HTTP, BROKER_HTTP),
+        _to([_local_peer(_component_selector("service"))], HTTP, BROKER_HTTP),
         _to(_function_gateways(args), *_GATEWAY),
-        *_to_places(_places([args.subscriber_uri])),
+        *_to_destinations(_destinations([args.subscriber_uri])),
     ]
 
 
 def _function_gateways(args: NetworkArgs) -> list[Manifest]:
-    activator = _elsewhere(args.serving_namespace, {"app": "activator"})
-    return [_elsewhere(args.ingress_namespace), activator]
+    activator = _namespace_peer(args.serving_namespace, {"app": "activator"})
+    return [_namespace_peer(args.ingress_namespace), activator]
 
 
-def _into_dead_letters(args: NetworkArgs) -> list[Manifest]:
+def _dead_letters_ingress(args: NetworkArgs) -> list[Manifest]:
     # A consumer replaces the dispatchers. The service forwards requests about dead letters.
-    senders = [*([] if args.consumer else [_broker(args, _DISPATCHER_ROLES)]), _ours("service")]
-    return [_from([_here(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
+    senders = [*([] if args.consumer else [_broker(args, _DISPATCHER_ROLES)]), _component_selector("service")]
+    return [_from([_local_peer(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 
 
-def _into_broker(args: NetworkArgs) -> list[Manifest]:
-    senders = [_ours("function"), _ours("build"), _ours("service"), _ours("dead-letters"), _source(args)]
+def _broker_ingress(args: NetworkArgs) -> list[Manifest]:
+    senders = [
+        _component_selector("function"),
+        _component_selector("build"),
+        _component_selector("service"),
+        _component_selector("dead-letters"),
+        _source(args),
+    ]
     replies = _broker(args, _DISPATCHER_ROLES)
-    schedules = _elsewhere(args.eventing_namespace, {"eventing.knative.dev/source": "ping-source-controller"})
-    taken = _from([*(_here(pods) for pods in [*senders, replies]), schedules], HTTP)
-    return [taken, _metrics(args, _BROKER_METRICS)]
+    schedules = _namespace_peer(
+        args.eventing_namespace, {"eventing.knative.dev/source": "ping-source-controller"}
+    )
+    events = _from([*(_local_peer(pods) for pods in [*senders, replies]), schedules], HTTP)
+    return [events, _metrics(args, _BROKER_METRICS)]
 
 
-def _out_of_dispatchers(args: NetworkArgs) -> list[Manifest]:
+def _dispatcher_egress(args: NetworkArgs) -> list[Manifest]:
     """Queues, subscribers, the Broker for replies, and URLs that replace the platform's Services."""
-    flux = _elsewhere(args.flux_namespace, {"app": "notification-controller"})
+    flux = _namespace_peer(args.flux_namespace, {"app": "notification-controller"})
     return [
         _rabbitmq(args),
         *_events(args),
-        _to([_here(_ours("service"))], HTTP, BROKER_HTTP),
-        _to([_here(_ours("dead-letters"))], HTTP),
+        _to([_local_peer(_component_selector("service"))], HTTP, BROKER_HTTP),
+        _to([_local_peer(_component_selector("dead-letters"))], HTTP),
         _to(_function_gateways(args), *_GATEWAY),
         *([_to([flux], _FLUX_RECEIVERS)] if args.flux_namespace else []),
-        *_to_places(_places([args.subscriber_uri, args.dead_letter_uri])),
+        *_to_destinations(_destinations([args.subscriber_uri, args.dead_letter_uri])),
     ]
 
 
 def _storage_and_registries(args: NetworkArgs) -> list[Manifest]:
     """Return egress to port 443 everywhere, to other storage and registry ports, and to AWS credentials."""
     agent = _to([{"ipBlock": {"cidr": cidr}} for cidr in POD_IDENTITY], 80)
-    return [*_to_places(_open_places(args)), *([agent] if args.pod_identity else [])]
+    return [
+        *_to_destinations(_storage_and_registry_destinations(args)),
+        *([agent] if args.pod_identity else []),
+    ]
 
 
-def _open_places(args: NetworkArgs) -> set[tuple[str, int]]:
+def _storage_and_registry_destinations(args: NetworkArgs) -> set[tuple[str, int]]:
     urls = [f"https://{registry}" for registry in args.allowed_registries]
-    return {("", HTTPS), *_places([*urls, args.storage_endpoint])}
+    return {("", HTTPS), *_destinations([*urls, args.storage_endpoint])}
 
 
-def _to_places(places: set[tuple[str, int]]) -> list[Manifest]:
-    """Return egress to ports in namespaces, or everywhere (see `_places`).
+def _to_destinations(destinations: set[tuple[str, int]]) -> list[Manifest]:
+    """Return egress to ports in namespaces, or everywhere (see `_destinations`).
 
     Network plugins differ in whether a CIDR block includes pods. A namespace selector always does.
     """
     return [
-        _to([_elsewhere(namespace)] if namespace else _blocks(EVERYWHERE), port)
-        for namespace, port in sorted(places)
+        _to([_namespace_peer(namespace)] if namespace else _blocks(EVERYWHERE), port)
+        for namespace, port in sorted(destinations)
     ]
 
 
-def _places(urls: list[str]) -> set[tuple[str, int]]:
+def _destinations(urls: list[str]) -> set[tuple[str, int]]:
     """Return the namespace and port of each URL. Only hosts such as `{name}.{namespace}.svc` have one."""
-    found = set()
+    destinations = set()
     for parts in (urlsplit(url) for url in urls if url):
         labels = (parts.hostname or "").split(".")
         port = parts.port or (HTTPS if parts.scheme == "https" else _PLAIN_HTTP)
-        found.add((labels[1] if labels[2:3] == ["svc"] else "", port))
-    return found
+        destinations.add((labels[1] if labels[2:3] == ["svc"] else "", port))
+    return destinations
 
 
 def _blocks(networks: Sequence[str]) -> list[Manifest]:
     """Return the IP blocks of networks, and of INTERNET."""
-    found = []
-    for each in networks:
-        found += [_block(cidr, _PRIVATE) for cidr in EVERYWHERE] if each == INTERNET else [_block(each)]
-    return found
+    blocks = []
+    for network in networks:
+        blocks += (
+            [_block(cidr, _PRIVATE) for cidr in EVERYWHERE] if network == INTERNET else [_block(network)]
+        )
+    return blocks
 
 
-def _block(cidr: str, closed: tuple[str, ...] = METADATA_ADDRESSES) -> Manifest:
-    """Return an IP block without the closed addresses in it."""
-    whole: Any = ipaddress.ip_network(cidr)
-    parts = map(ipaddress.ip_network, closed)
-    inside = [str(part) for part in parts if part.version == whole.version and part.subnet_of(whole)]
+def _block(cidr: str, excluded: tuple[str, ...] = METADATA_ADDRESSES) -> Manifest:
+    """Return an IP block without the excluded addresses."""
+    network: Any = ipaddress.ip_network(cidr)
+    parts = map(ipaddress.ip_network, excluded)
+    inside = [str(part) for part in parts if part.version == network.version and part.subnet_of(network)]
     return {"ipBlock": {"cidr": cidr, **({"except": inside} if inside else {})}}
 
 
@@ -426,17 +456,17 @@ def _api_server(args: "NetworkArgs | RabbitmqArgs") -> list[Manifest]:
 
 def _rabbitmq(args: NetworkArgs) -> Manifest:
     pods = {"app.kubernetes.io/component": "rabbitmq"}
-    return _to([_elsewhere(args.rabbitmq_namespace, pods)], amqp_port(args.rabbitmq_tls))
+    return _to([_namespace_peer(args.rabbitmq_namespace, pods)], amqp_port(args.rabbitmq_tls))
 
 
 def _events(args: NetworkArgs) -> list[Manifest]:
     """Return egress to the Broker's ingress, and to the URL that replaces it."""
-    takes = _ours("consumer") if args.consumer else _broker(args, ["ingress"])
-    return [_to([_here(takes)], HTTP), *_to_places(_places([args.broker_uri]))]
+    receiver = _component_selector("consumer") if args.consumer else _broker(args, ["ingress"])
+    return [_to([_local_peer(receiver)], HTTP), *_to_destinations(_destinations([args.broker_uri]))]
 
 
 def _metrics(args: "NetworkArgs | RabbitmqArgs", *ports: int) -> Manifest:
-    prometheus = _elsewhere(args.monitoring_namespace, {"app.kubernetes.io/name": "prometheus"})
+    prometheus = _namespace_peer(args.monitoring_namespace, {"app.kubernetes.io/name": "prometheus"})
     return _from([prometheus], *ports)
 
 
@@ -445,7 +475,7 @@ def _dns() -> Manifest:
     return {"ports": [{"protocol": name, "port": 53} for name in ("UDP", "TCP")]}
 
 
-def _ours(component: str) -> Manifest:
+def _component_selector(component: str) -> Manifest:
     return {"matchLabels": platform_labels(component)}
 
 
@@ -458,14 +488,14 @@ def _source(args: NetworkArgs) -> Manifest:
     return {"matchLabels": {"eventing.knative.dev/SourceName": args.source_name}}
 
 
-def _here(pods: Manifest) -> Manifest:
+def _local_peer(pods: Manifest) -> Manifest:
     return {"podSelector": pods}
 
 
-def _elsewhere(namespace: str, labels: dict[str, str] | None = None) -> Manifest:
+def _namespace_peer(namespace: str, labels: dict[str, str] | None = None) -> Manifest:
     """Return a selector of pods in another namespace: all, or those with the labels."""
-    chosen: Manifest = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}
-    return {**chosen, "podSelector": {"matchLabels": labels}} if labels else chosen
+    peer: Manifest = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}
+    return {**peer, "podSelector": {"matchLabels": labels}} if labels else peer
 
 
 def _from(peers: list[Manifest], *ports: int) -> Manifest:

@@ -4,10 +4,10 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 _WEEK_MS: Final = 7 * 24 * 3600 * 1000
-_MOST_BYTES: Final = 2_000_000_000
-"""Maximum size of each queue of events or dead letters. Those that hand events on have a tenth.
+_MAX_BYTES: Final = 2_000_000_000
+"""Maximum size of each queue of events or dead letters. Forwarding queues have a tenth.
 
-Together they fit on the smallest volume: a full volume would block all publishers.
+Together they fit on the smallest volume, because a full volume would block all publishers.
 """
 _UNLIMITED: Final = 1_000_000
 """Deliveries of a dead letter, because reading it and requeuing it must not drop it.
@@ -15,20 +15,20 @@ RabbitMQ 4 drops it after 20 deliveries by default. RabbitMQ 3 rejects "unlimite
 """
 
 EVENTS: Final[Mapping[str, Any]] = {
-    "max-length-bytes": _MOST_BYTES,
+    "max-length-bytes": _MAX_BYTES,
     "overflow": "reject-publish",
     "delivery-limit": 20,
 }
-HANDED_ON: Final[Mapping[str, Any]] = {
+FORWARDING: Final[Mapping[str, Any]] = {
     "message-ttl": 0,
-    "max-length-bytes": _MOST_BYTES // 10,
+    "max-length-bytes": _MAX_BYTES // 10,
     "overflow": "reject-publish",
 }
-"""Events that go on to another queue at once."""
+"""Limits of queues that immediately forward their events to another queue."""
 DEAD_LETTERS: Final[Mapping[str, Any]] = {
     "message-ttl": _WEEK_MS,
     "max-length": 50_000,
-    "max-length-bytes": _MOST_BYTES,
+    "max-length-bytes": _MAX_BYTES,
     "overflow": "reject-publish",
     "delivery-limit": _UNLIMITED,
 }

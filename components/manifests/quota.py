@@ -1,8 +1,8 @@
 """The namespace's ResourceQuota, and the LimitRange with the defaults of containers.
 
-A quota counts all pods of the namespace: those of functions and builds, and the platform's own. The
-contract's numbers are the functions' share. The requests of all other pods are added, so that the
-platform never uses the functions' share.
+A quota counts all pods in the namespace: those of functions, builds and the platform. The numbers in
+`Capacity` are the functions' share. The requests of all other pods are added, so that the platform never uses
+that share.
 """
 
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ QUOTA: Final = "knative-lambda-quota"
 LIMITS: Final = "knative-lambda-limits"
 
 _PROXY_SHARE: Final = 200
-"""Millicores of each queue-proxy's limit that the contract's numbers include; the rest is added."""
+"""Millicores of each queue-proxy's limit that `Capacity` already includes. The rest is added."""
 
 _BROKER_PODS: Final = 2
 """The Broker's ingress and its dead letter dispatcher."""
@@ -74,12 +74,12 @@ def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = Fals
     dispatchers of the service's own Triggers are smaller, but count as much. With a consumer there are
     as many of its pods as of that handler, and none of Knative Eventing's.
     """
-    letters = capacity.dead_letter_pods + 1
-    own = DEAD_LETTERS.times(letters) + capacity.service.times(capacity.service_pods + 1)
+    handler_pods = capacity.dead_letter_pods + 1
+    base = DEAD_LETTERS.times(handler_pods) + capacity.service.times(capacity.service_pods + 1)
     if consumer:
-        return own + CONSUMER.times(letters)
+        return base + CONSUMER.times(handler_pods)
     dispatchers = triggers + capacity.functions
-    return own + INGRESS.times(_BROKER_PODS) + DISPATCHER.times(dispatchers + 1)
+    return base + INGRESS.times(_BROKER_PODS) + DISPATCHER.times(dispatchers + 1)
 
 
 def resource_quota(
@@ -102,10 +102,10 @@ def resource_quota(
     """
     platform = platform_compute(capacity, triggers, consumer=consumer)
     builds = (executor + MONITOR + COMPILER_CACHE).times(capacity.builds)
-    further = scanned or rescanned  # the one for images that run
-    scanners = SCANNER.times(scanned * capacity.builds + further)
+    rescanner = scanned or rescanned  # one more scanner, for running images
+    scanners = SCANNER.times(scanned * capacity.builds + rescanner)
     solvers = acme_solver.CONCURRENT if acme_solvers else 0
-    pods = _pods(capacity, triggers, consumer=consumer) + further + solvers
+    pods = _pods(capacity, triggers, consumer=consumer) + rescanner + solvers
     # A sidecar without resources of its own gets the LimitRange's.
     total = _functions(capacity) + builds + scanners + platform + QUEUE_PROXY.times(pods * sidecars)
     total += acme_solver.COMPUTE.times(solvers)
@@ -132,14 +132,14 @@ def limit_range(namespace: Any, executor: Compute = EXECUTOR) -> Manifest:
     pkg/deployment/config.go). A quota on limits rejects pods without them. The maximums are those of
     Kaniko (memory) and of a RabbitmqSource's adapter (CPU, pkg/reconciler/source/resources).
     """
-    usual = compute_resources(QUEUE_PROXY)
+    defaults = compute_resources(QUEUE_PROXY)
     cpu, memory = max(4000, executor.cpu_limits), max(EXECUTOR.memory_limits, executor.memory_limits)
-    most = {"cpu": f"{cpu}m", "memory": f"{memory}Mi"}
+    maximum = {"cpu": f"{cpu}m", "memory": f"{memory}Mi"}
     container = {
         "type": "Container",
-        "default": usual["limits"],
-        "defaultRequest": usual["requests"],
-        "max": most,
+        "default": defaults["limits"],
+        "defaultRequest": defaults["requests"],
+        "max": maximum,
     }
     spec = {"limits": [container]}
     return manifest_of("v1", "LimitRange", platform_meta(LIMITS, namespace, "quota"), spec=spec)
@@ -156,7 +156,7 @@ def _functions(capacity: Capacity) -> Compute:
 
 def _pods(capacity: Capacity, triggers: int, *, consumer: bool) -> int:
     spare = 2  # one for each Deployment
-    own = capacity.pods + capacity.builds + capacity.service_pods + capacity.dead_letter_pods + spare
+    base = capacity.pods + capacity.builds + capacity.service_pods + capacity.dead_letter_pods + spare
     if consumer:
-        return own + capacity.dead_letter_pods + 1
-    return own + triggers + capacity.functions + _FIXED_PODS
+        return base + capacity.dead_letter_pods + 1
+    return base + triggers + capacity.functions + _FIXED_PODS

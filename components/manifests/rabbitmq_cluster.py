@@ -24,10 +24,10 @@ _CONFIGURATION: Final = """\
 consumer_timeout = 259200000
 heartbeat = 60
 """
-"""RabbitMQ gives an event to somebody else that is not acknowledged in time, and it is done twice.
+"""RabbitMQ redelivers an event that is not acknowledged in time, so it is processed twice.
 
-A Trigger's dispatcher takes 100 events from its queue, however few it delivers at once (eventing-rabbitmq,
-pkg/rabbit/connections_handler.go). One after the other, and each with all retries, they may take 56 hours.
+A Trigger's dispatcher prefetches 100 events, regardless of its parallelism (eventing-rabbitmq,
+pkg/rabbit/connections_handler.go). Delivered one at a time with all retries, they may take 56 hours.
 """
 _TLS_CONFIGURATION: Final = """\
 ssl_options.fail_if_no_peer_cert = {required}
@@ -36,8 +36,9 @@ ssl_options.versions.2 = tlsv1.2
 management.ssl.versions.1 = tlsv1.3
 management.ssl.versions.2 = tlsv1.2
 """
-"""RabbitMQ's operator has client certificates checked as soon as a cluster names its CA, which
-eventing-rabbitmq requires. RabbitMQ 4 then rejects clients without one, unless told otherwise.
+"""RabbitMQ's operator enables client certificate verification when a cluster names its CA.
+
+eventing-rabbitmq requires that CA. By default, RabbitMQ 4 then rejects clients without a certificate.
 """
 
 
@@ -69,9 +70,11 @@ SIZES: Final[Mapping[str, Size]] = {
     "stg": _CLUSTERED,
     "prd": _CLUSTERED,
 }
-"""Sizes by environment (contract, section 4.3). Volumes are not in the contract: RabbitMQ
-blocks publishers when 2 GB are left. dev has twice the contract's memory: with less, 125 MiB of queued events
-block all publishers."""
+"""Sizes by environment.
+
+RabbitMQ blocks publishers when 2 GB of a volume are left. With less memory in dev, 125 MiB of queued events
+would block all publishers.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -100,7 +103,7 @@ class RabbitmqArgs:
     tls_only: bool = False
     """Whether the ports without TLS are closed. RabbitMQ's topology operator must then trust `ca.crt`."""
     client_certificates: bool = False
-    """Whether AMQP clients without a certificate of the CA are refused, beside their password."""
+    """Whether AMQP clients need a certificate from the CA in addition to their password."""
 
 
 def cluster(args: RabbitmqArgs) -> Manifest:
@@ -119,7 +122,7 @@ def cluster(args: RabbitmqArgs) -> Manifest:
         "persistence": {"storage": args.size.storage, **storage_class},
         "rabbitmq": {"additionalConfig": settings},
         **({"tls": {**secrets, "disableNonTLSListeners": args.tls_only}} if args.tls_secret else {}),
-        **(_apart(args.cluster) if args.size.replicas > 1 else {}),
+        **(_spread_nodes(args.cluster) if args.size.replicas > 1 else {}),
     }
     metadata = platform_meta(args.cluster, args.namespace, "rabbitmq", annotations)
     return manifest_of("rabbitmq.com/v1beta1", "RabbitmqCluster", metadata, spec=spec)
@@ -127,8 +130,8 @@ def cluster(args: RabbitmqArgs) -> Manifest:
 
 def configuration(tls: bool, size: Size, *, client_certificates: bool = False) -> str:
     """Return the additions to the operator's rabbitmq.conf."""
-    usual = size.log_bytes == Size.log_bytes
-    log = "" if usual else f"raft.wal_max_size_bytes = {size.log_bytes}\n"
+    is_default = size.log_bytes == Size.log_bytes
+    log = "" if is_default else f"raft.wal_max_size_bytes = {size.log_bytes}\n"
     secured = _TLS_CONFIGURATION.format(required=str(client_certificates).lower()) if tls else ""
     return _CONFIGURATION + log + secured
 
@@ -158,15 +161,15 @@ def amqp_host(cluster: str, namespace: str) -> str:
     return f"{cluster}.{namespace}.svc.cluster.local"
 
 
-def _apart(name: str) -> Manifest:
+def _spread_nodes(name: str) -> Manifest:
     """Return scheduling rules: one node per machine, and an even spread over zones."""
-    apart = {"labelSelector": {"matchLabels": _nodes(name)}, "topologyKey": "kubernetes.io/hostname"}
+    anti_affinity = {"labelSelector": {"matchLabels": _nodes(name)}, "topologyKey": "kubernetes.io/hostname"}
     pod = {
         "containers": [],
         "topologySpreadConstraints": [spread(_nodes(name), "topology.kubernetes.io/zone")],
     }
     return {
-        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}},
+        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [anti_affinity]}},
         "override": {"statefulSet": {"spec": {"template": {"spec": pod}}}},
     }
 

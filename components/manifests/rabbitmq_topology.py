@@ -1,17 +1,17 @@
 """Exchanges, queues, policies and users of an environment, for RabbitMQ's topology operator.
 
   cloud-events        exchange for external publishers; the routing key is the event's type
-  knative-broker      likewise, with the queues `build-events` and `job-events`: names that publishers know
-                      from the platform's contract. RabbitMQ hands all of it on to `cloud-events`
-  lambda-events-…     events from there, for a RabbitmqSource or the platform's consumer
+  knative-broker      exchange with the queues `build-events` and `job-events`, which existing
+                      publishers use; RabbitMQ forwards everything to `cloud-events`
+  lambda-events-…     events from `cloud-events`, for a RabbitmqSource or the consumer
   knative-lambda-dlx  exchange for events that the source could not deliver
   knative-lambda-dlq  exchange of the dead letter handler, with routing keys `dlq.…`
-  lambda-dlq-queue-…  all dead letters; with `-poison` those that failed after every replay
+  lambda-dlq-queue-…  all dead letters; with `-poison`, those that failed every replay
 
-Limits are in policies, not in the queues' arguments, because RabbitMQ can change only policies in place.
-A full queue rejects events instead of dropping them: the platform contract has several sets of limits,
-and this one loses no events. `lambda-events-…` has no time to live: events would become dead letters
-while the source is down. RabbitMQ has no policy for rates; prefetch limits the events in progress.
+Limits are in policies, not in queue arguments, because RabbitMQ can change only policies in place. A full
+queue rejects events instead of dropping them, so none are lost. `lambda-events-…` has no TTL, because events
+would become dead letters while the source is down. RabbitMQ has no policy for rates; prefetch limits the
+events in progress.
 """
 
 from collections.abc import Mapping
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
 EVENTS: Final = "cloud-events"
 KNATIVE_BROKER: Final = "knative-broker"
-HANDED_ON: Final = ("build-events", "job-events")
-"""Names of the contract, section 4.3. A queue gets what is published with its name as routing key."""
+FORWARDING_QUEUES: Final = ("build-events", "job-events")
+"""Queue names that existing publishers use. A queue receives messages whose routing key is its name."""
 DEAD_LETTERS: Final = "knative-lambda-dlq"
 LOCK_QUEUE: Final = f"{DEAD_LETTERS}.desk"
 """Exclusive queue that locks the dead letters for one reader (automation.dead_letters.rabbitmq)."""
@@ -41,7 +41,7 @@ PUBLISHER_USER: Final = "notifi-publisher"
 SOURCE_USER: Final = "knative-lambda-source"
 
 KINDS: Final = ("exchanges", "queues", "policies", "users", "bindings", "permissions")
-"""Kinds of objects that the topology operator declares for an environment, in the order in which it can."""
+"""The kinds that the topology operator declares for an environment, in dependency order."""
 
 VHOST: Final = "/"
 
@@ -51,24 +51,23 @@ _TYPES: Final = {
     "schedules": "dev.knative.sources.ping",
     "foreign": "#",
 }
-"""Routing keys of events. The last one takes all, as functions may take any.
+"""Routing keys of events. The last one matches all, because functions can subscribe to any type.
 
-The others are from the time before, when the platform took its own alone. A change of bindings that removes
-them could lose events.
+The others date from when the platform received only its own types. Removing their bindings could lose events.
 """
 
 CREDENTIALS: Final = "build.notifi.network/credentials"
 """Annotation of a Permission with the Secret of its user's name and password, if that comes from a store."""
 _AT_LEAST_ONCE: Final = {"dead-letter-strategy": "at-least-once"}
-"""Loses no event: they stay while the next queue is full. It requires reject-publish."""
+"""Events stay in the queue while the next queue is full, so none are lost. Requires reject-publish."""
 _EVENTS_POLICY: Final = {
     "dead-letter-exchange": FALLBACK,
     "dead-letter-routing-key": FALLBACK_KEY,
     **_AT_LEAST_ONCE,
     **queue_limits.EVENTS,
 }
-_HANDING_ON: Final = {"dead-letter-exchange": EVENTS, **_AT_LEAST_ONCE, **queue_limits.HANDED_ON}
-"""Policy of a queue without consumers: its events go on with their keys."""
+_FORWARDING_POLICY: Final = {"dead-letter-exchange": EVENTS, **_AT_LEAST_ONCE, **queue_limits.FORWARDING}
+"""The policy of a queue without consumers, which forwards events with their routing keys."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -99,20 +98,20 @@ class TopologyArgs:
 
 def topology(args: TopologyArgs) -> dict[str, Manifest]:
     """Return exchanges, queues, policies and users, by role. They must exist before `connections`."""
-    kept = queue_limits.DEAD_LETTERS
+    limits = queue_limits.DEAD_LETTERS
     return {
         "events-exchange": _exchange(args, EVENTS, "topic"),
         "knative-broker-exchange": _exchange(args, KNATIVE_BROKER, "topic", {"alternate-exchange": EVENTS}),
         "dead-letters-exchange": _exchange(args, DEAD_LETTERS, "topic"),
         "fallback-exchange": _exchange(args, FALLBACK, "direct"),
         "events-queue": _queue(args, args.events_queue),
-        **{f"{queue}-queue": _queue(args, queue) for queue in HANDED_ON},
+        **{f"{queue}-queue": _queue(args, queue) for queue in FORWARDING_QUEUES},
         "dead-letters-queue": _queue(args, args.dead_letter_queue),
         "poison-queue": _queue(args, naming.poison_queue(args.dead_letter_queue)),
         "events-policy": _policy(args, args.events_queue, _EVENTS_POLICY),
-        **{f"{queue}-policy": _policy(args, queue, _HANDING_ON) for queue in HANDED_ON},
-        "dead-letters-policy": _policy(args, args.dead_letter_queue, kept),
-        "poison-policy": _policy(args, naming.poison_queue(args.dead_letter_queue), kept),
+        **{f"{queue}-policy": _policy(args, queue, _FORWARDING_POLICY) for queue in FORWARDING_QUEUES},
+        "dead-letters-policy": _policy(args, args.dead_letter_queue, limits),
+        "poison-policy": _policy(args, naming.poison_queue(args.dead_letter_queue), limits),
         **{f"{user}-user": _user(args, user) for user in users(args)},
     }
 
@@ -121,14 +120,17 @@ def connections(args: TopologyArgs) -> dict[str, Manifest]:
     """Return bindings and permissions, by role."""
     bindings = {
         **{f"events-{name}-binding": (EVENTS, key, args.events_queue) for name, key in _TYPES.items()},
-        **{f"{queue}-binding": (KNATIVE_BROKER, queue, queue) for queue in HANDED_ON},
+        **{f"{queue}-binding": (KNATIVE_BROKER, queue, queue) for queue in FORWARDING_QUEUES},
         "dead-letters-binding": (DEAD_LETTERS, "dlq.#", args.dead_letter_queue),
         "poison-binding": (DEAD_LETTERS, "poison.#", naming.poison_queue(args.dead_letter_queue)),
         "fallback-binding": (FALLBACK, FALLBACK_KEY, args.dead_letter_queue),
     }
     return {
         **{role: _binding(args, role, *ends) for role, ends in bindings.items()},
-        **{f"{user}-permission": _permission(args, user, rights) for user, rights in users(args).items()},
+        **{
+            f"{user}-permission": _permission(args, user, permissions)
+            for user, permissions in users(args).items()
+        },
     }
 
 
@@ -140,20 +142,23 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     The source has its own user if credentials come from a store. eventing-rabbitmq needs a Secret that
     also contains the address, which RabbitMQ's operator does not create.
     """
-    letters = (args.dead_letter_queue, naming.poison_queue(args.dead_letter_queue))
-    found = {
+    dead_letter_queues = (args.dead_letter_queue, naming.poison_queue(args.dead_letter_queue))
+    permissions = {
         HANDLER_USER: {
             "configure": _exactly(LOCK_QUEUE.replace(".", "[.]")),
             "write": _exactly(DEAD_LETTERS, EVENTS),
-            "read": _exactly(*letters),
+            "read": _exactly(*dead_letter_queues),
         },
         PUBLISHER_USER: {"write": _exactly(EVENTS, KNATIVE_BROKER)},
     }
     if args.consumer:
-        found[CONSUMER_USER] = {"write": _exactly(DEAD_LETTERS, EVENTS), "read": _exactly(args.events_queue)}
+        permissions[CONSUMER_USER] = {
+            "write": _exactly(DEAD_LETTERS, EVENTS),
+            "read": _exactly(args.events_queue),
+        }
     elif args.stored_credentials:
-        found[SOURCE_USER] = {"read": _exactly(args.events_queue)}
-    return found
+        permissions[SOURCE_USER] = {"read": _exactly(args.events_queue)}
+    return permissions
 
 
 def credentials(args: TopologyArgs, user: str) -> str:
@@ -237,14 +242,14 @@ def _user(args: TopologyArgs, name: str) -> Manifest:
     return _object(args, "User", name, stored)
 
 
-def _permission(args: TopologyArgs, user: str, rights: dict[str, str]) -> Manifest:
-    nothing = {"configure": "^$", "write": "^$", "read": "^$"}
-    spec = {"vhost": VHOST, "userReference": {"name": user}, "permissions": {**nothing, **rights}}
-    found = _object(args, "Permission", user, spec)
+def _permission(args: TopologyArgs, user: str, permissions: dict[str, str]) -> Manifest:
+    deny_all = {"configure": "^$", "write": "^$", "read": "^$"}
+    spec = {"vhost": VHOST, "userReference": {"name": user}, "permissions": {**deny_all, **permissions}}
+    manifest = _object(args, "Permission", user, spec)
     if args.stored_credentials:
-        # The user has another name then, which the operator looks up for a change only.
-        found["metadata"]["annotations"] = {CREDENTIALS: credentials(args, user)}
-    return found
+        # The user then has another name, which the operator looks up only when the Permission changes.
+        manifest["metadata"]["annotations"] = {CREDENTIALS: credentials(args, user)}
+    return manifest
 
 
 def _object(args: TopologyArgs, kind: str, name: str, spec: Manifest) -> Manifest:

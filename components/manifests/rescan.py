@@ -1,9 +1,9 @@
-"""The Job that scans images that run: the scanner of builds, one image after the other.
+"""The Job that rescans running images with the build scanner, one image at a time.
 
-It is built as `manifests.scan` says, and needs the same access to registry and vulnerability database: so its
-pod has the labels and the account of builds'. The log has a line `image {name}` for each image, then Trivy's
-report in JSON, or a line `error {message}`. Lines of a report begin with a space or a brace, so that nothing
-in an image can pass for another line.
+Its container comes from `manifests.scan`. It needs the same access to the registry and the vulnerability
+database as a build, so its pod has a build's labels and service account. For each image, the log has a line
+`image {name}`, followed by Trivy's JSON report or a line `error {message}`. Report lines start with a space
+or a brace, so image content cannot forge another kind of line.
 """
 
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from typing import Final
 
 from components.manifests import aws_regions, scan
 from components.manifests.containers import NO_API_ACCESS, variable, variables
-from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, as_pods_know, registry_login
+from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, in_cluster_reference, registry_login
 from components.manifests.metadata import UNDISTURBED, Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.scan import ScanArgs
 
@@ -95,11 +95,11 @@ def _scanner(args: RescanArgs) -> Manifest:
     ecr = aws_regions.of_registry(args.images[0].partition("/")[0])
     region = [variable("AWS_REGION", ecr.region if ecr else args.region)]
     login = LOGIN if args.push_secret else ""
-    made = scan.container(args.scan, insecure=args.insecure_registry, login=login, region=region)
-    wanted = {
-        "IMAGES": " ".join(as_pods_know(image, args.push_registry) for image in args.images),
+    container = scan.container(args.scan, insecure=args.insecure_registry, login=login, region=region)
+    values = {
+        "IMAGES": " ".join(in_cluster_reference(image, args.push_registry) for image in args.images),
         "TRIVY_SEVERITY": ",".join(args.severities),
         "TRIVY_IGNORE_UNFIXED": str(args.ignore_unfixed).lower(),
         "TRIVY_LIST_ALL_PKGS": "false",
     }
-    return {**made, "command": ["sh", "-c", SCRIPT], "env": [*made["env"], *variables(wanted)]}
+    return {**container, "command": ["sh", "-c", SCRIPT], "env": [*container["env"], *variables(values)]}

@@ -25,7 +25,7 @@ SCANNER: Final = "scanner"
 FOLDER: Final = "/scan"
 
 _VOLUME: Final = "scan"
-_ROOM: Final = "6Gi"
+_VOLUME_SIZE: Final = "6Gi"
 """Disk space for the vulnerability database, the image's layers and unpacked files."""
 _LOGIN: Final = f"{FOLDER}-login"
 COMPUTE: Final = Compute(cpu_requests=250, memory_requests=512, cpu_limits=1000, memory_limits=2048)
@@ -100,7 +100,7 @@ def mount() -> Manifest:
 
 def volume() -> Manifest:
     """Return the volume of the shared folder."""
-    return {"name": _VOLUME, "emptyDir": {"sizeLimit": _ROOM}}
+    return {"name": _VOLUME, "emptyDir": {"sizeLimit": _VOLUME_SIZE}}
 
 
 def monitor_variables(args: ScanArgs) -> dict[str, str]:

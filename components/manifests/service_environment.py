@@ -36,7 +36,8 @@ LOKI_FOLDER: Final = "/etc/knative-lambda/loki"
 class ServiceArgs:
     """The automation service's configuration.
 
-    `variables` has the stack's options. Those with a field, too, have it for programs that use Service alone.
+    `variables` carries the stack's options. Some options also have a field, for programs that use only the
+    Service component.
     """
 
     namespace: "pulumi.Input[str]"
@@ -57,7 +58,7 @@ class ServiceArgs:
     """Repository of cached image layers."""
     region: str
     source_bucket: "pulumi.Input[str]"
-    """Bucket of parsers' code."""
+    """Bucket for the source code of functions."""
     context_bucket: "pulumi.Input[str]"
     state_url: "pulumi.Input[str]"
     """URL of functions' stacks in object storage, which all pods share."""
@@ -92,11 +93,11 @@ class ServiceArgs:
     passphrase_stored: bool = False
     """Whether the Secret `knative-lambda-state` comes from the external store."""
     secret_versions: "Mapping[str, pulumi.Input[str]]" = field(default_factory=dict)
-    """Texts that change with Secrets that the service reads only when it starts, by the Secret's name."""
+    """Version strings of the Secrets that the control plane reads only at startup, by name."""
     tls: bool = False
     """Whether the service also serves HTTPS, with the Secret `knative-lambda-builder-tls`."""
     variables: Mapping[str, str] = field(default_factory=dict)
-    """Additional environment variables. An empty text selects the service's default."""
+    """Additional environment variables. An empty string selects the control plane's default."""
     telemetry: Sequence[Manifest] = ()
     """OpenTelemetry variables."""
     api_tokens: "pulumi.Input[str] | None" = None
@@ -106,7 +107,7 @@ class ServiceArgs:
     attestation_key: "pulumi.Input[str] | None" = None
     """Ed25519 key in PEM format that signs attestations. None: they are not signed."""
     loki_login: "pulumi.Input[str] | None" = None
-    """`user:password` or a bearer token for Loki. None: it takes requests without."""
+    """`user:password` or a bearer token for Loki. None: Loki needs no authentication."""
     signed_paths: Sequence[str] = ()
     """Paths that require signed events. Empty: the service's default."""
     source_rate: int | None = None
@@ -134,7 +135,7 @@ def environment(args: ServiceArgs) -> list[Manifest]:
 
 
 def _values(args: ServiceArgs) -> dict[str, Any]:
-    """Return the plain values. An empty text selects the service's default."""
+    """Return the plain values. An empty string selects the control plane's default."""
     return {
         "ENVIRONMENT": args.environment,
         "LOG_LEVEL": args.log_level,

@@ -1,8 +1,8 @@
-"""The Job of a trial: new code answers past calls beside the code that runs, where neither reaches anything.
+"""The Job of a replay test: new and current code process recorded invocations in isolation.
 
-The pod has the running code twice, so that what is new in each answer can be told from what has changed. No
-policy opens a way for its label, it has no Secret, and it writes to its own empty folders only. Policies do
-not hold a new pod at once, so `guard` keeps the functions from starting until they do.
+The pod runs the current code twice, to distinguish nondeterministic parts of a response from real changes. No
+network policy allows traffic for its label, it has no Secrets, and it writes only to its own empty volumes.
+Network policies do not apply to a new pod immediately, so `guard` delays the functions until they do.
 """
 
 import base64
@@ -12,7 +12,7 @@ from typing import Final
 from components.manifests import kept_calls
 from components.manifests.containers import (
     NO_API_ACCESS,
-    on_nodes_of,
+    architecture_selector,
     resources,
     restricted,
     variables,
@@ -29,7 +29,10 @@ DEADLINE_SECONDS: Final = 900
 
 _PORTS: Final = {OLD: 18081, AGAIN: 18082, NEW: 18083}
 _SEEDS: Final = {OLD: "1", AGAIN: "2", NEW: "1"}
-"""Python orders sets by this: unchanged code has the old order, and the copy shows that it is chance."""
+"""The seed determines Python's set order.
+
+Unchanged code keeps the old order, and the second copy reveals that the order is arbitrary.
+"""
 _CALLS: Final = "/trial/calls.gz"
 _MOUNT: Final = {"name": "calls", "mountPath": "/trial", "readOnly": True}
 _WITHOUT_MESH: Final = {"sidecar.istio.io/inject": "false", "istio.io/dataplane-mode": "none"}
@@ -38,22 +41,22 @@ _WITHOUT_MESH: Final = {"sidecar.istio.io/inject": "false", "istio.io/dataplane-
 
 @dataclass(frozen=True, kw_only=True)
 class TrialArgs:
-    """The two revisions of a trial."""
+    """The two revisions of a replay test."""
 
     name: str
-    """Name of the Job, and of the ConfigMap with the calls."""
+    """Name of the Job, and of the ConfigMap with the recorded invocations."""
     old: FunctionArgs
     new: FunctionArgs
     monitor_image: str
 
 
 def job(args: TrialArgs) -> Manifest:
-    """Return the Job; it waits for its turn and its calls."""
+    """Return the Job. It is suspended until it has a slot and its ConfigMap exists."""
     new = args.new
     labels = function_labels(new.third_party_id, new.parser_id, COMPONENT)
     spec = {
         "suspend": True,
-        "backoffLimit": 1000,  # restarts count, and a call may end a function's process
+        "backoffLimit": 1000,  # restarts count, and an invocation may crash a function's process
         "activeDeadlineSeconds": DEADLINE_SECONDS,
         "template": {
             "metadata": {
@@ -66,28 +69,36 @@ def job(args: TrialArgs) -> Manifest:
     return manifest_of("batch/v1", "Job", object_meta(args.name, new.namespace, labels), spec=spec)
 
 
-def calls(job: Manifest, packed: bytes) -> Manifest:
-    """Return the ConfigMap with the calls of a Job that exists; it goes with the Job."""
-    own = job["metadata"]
-    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": own["name"], "uid": own["uid"]}
-    files = {_CALLS.rpartition("/")[2]: base64.b64encode(packed).decode()}
-    metadata = {**object_meta(own["name"], own["namespace"], own["labels"]), "ownerReferences": [owner]}
+def calls(job: Manifest, compressed: bytes) -> Manifest:
+    """Return the ConfigMap with an existing Job's invocations. The Job owns it."""
+    job_metadata = job["metadata"]
+    owner = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "name": job_metadata["name"],
+        "uid": job_metadata["uid"],
+    }
+    files = {_CALLS.rpartition("/")[2]: base64.b64encode(compressed).decode()}
+    metadata = {
+        **object_meta(job_metadata["name"], job_metadata["namespace"], job_metadata["labels"]),
+        "ownerReferences": [owner],
+    }
     return manifest_of("v1", "ConfigMap", metadata, binaryData=files)
 
 
 def _pod(args: TrialArgs) -> Manifest:
     functions = {OLD: args.old, AGAIN: args.old, NEW: args.new}
-    caller = _own(CALLER, args, "caller", _CALLS, *map(str, _PORTS.values()))
+    caller = _monitor_container(CALLER, args, "caller", _CALLS, *map(str, _PORTS.values()))
     return {
         "restartPolicy": "OnFailure",
         "terminationGracePeriodSeconds": 1,
         "serviceAccountName": args.new.function_name,
         **NO_API_ACCESS,
-        # Nobody answers there, so a name fails at once, where a closed address takes its time.
+        # No DNS server listens there, so lookups fail immediately instead of timing out.
         "dnsPolicy": "None",
         "dnsConfig": {"nameservers": ["127.0.0.1"]},
-        **on_nodes_of(args.new.architecture),
-        "initContainers": [_own(GUARD, args, "guard")],
+        **architecture_selector(args.new.architecture),
+        "initContainers": [_monitor_container(GUARD, args, "guard")],
         "containers": [*map(_function, functions, functions.values()), {**caller, "volumeMounts": [_MOUNT]}],
         "volumes": [
             {"name": "calls", "configMap": {"name": args.name}},
@@ -101,9 +112,9 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
         "PYTHONHASHSEED": _SEEDS[name],
         **environment(function),
         **dict(function.variables),
-        **{each: kept_calls.MASKED for each, _, _ in function.secret_variables},
+        **{variable_name: kept_calls.MASKED for variable_name, _, _ in function.secret_variables},
         "PORT": str(_PORTS[name]),
-        "LOG_LEVEL": "debug",  # so that replies have stacks
+        "LOG_LEVEL": "debug",  # so that replies include stack traces
         "OTEL_SDK_DISABLED": "true",
         kept_calls.VARIABLE: "false",
         "KNATIVE_LAMBDA_TRIAL": _CALLS,
@@ -120,7 +131,7 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
     }
 
 
-def _own(name: str, args: TrialArgs, program: str, *arguments: str) -> Manifest:
+def _monitor_container(name: str, args: TrialArgs, program: str, *arguments: str) -> Manifest:
     return {
         "name": name,
         "image": args.monitor_image,

@@ -18,21 +18,27 @@ pkg/reconciler/trigger/resources/dispatcher.go). 26 of them would exceed any quo
 
 IDLE_DISPATCHER: Final = dataclasses.replace(DISPATCHER, cpu_requests=10, memory_requests=32)
 """Resources of a dispatcher with little load.
-The service's own events need 23 of them, and a small node must have room for them beside a build.
+
+The control plane's own events need 23 of them, and a small node must fit them together with a build.
 """
 
-PATIENT: Final = {"retry": 55, "backoffPolicy": "linear", "backoffDelay": "PT1S", "timeout": "PT30S"}
-"""Delivery of all events to the service, for functions that take some of them: 25 minutes of retries.
+LONG_RETRY_DELIVERY: Final = {
+    "retry": 55,
+    "backoffPolicy": "linear",
+    "backoffDelay": "PT1S",
+    "timeout": "PT30S",
+}
+"""The delivery spec for custom events to the control plane: 25 minutes of retries.
 
-While the service is away its events would otherwise all become dead letters, most of them for nobody. After
-30 minutes RabbitMQ takes a message back that is not acknowledged.
+Otherwise all events would become dead letters during an outage, although most have no subscriber. RabbitMQ
+requeues an unacknowledged message after 30 minutes.
 """
 
 IN_BACKGROUND: Final = {"pulumi.com/deletionPropagationPolicy": "background"}
 """Annotation of objects whose deletion does not wait for their pods, which take 30 seconds to end."""
 
-MOST_AT_ONCE: Final = 50
-"""Most concurrent deliveries of a Trigger."""
+MAX_PARALLELISM: Final = 50
+"""The maximum number of concurrent deliveries of a Trigger."""
 
 _RABBITMQ: Final = "rabbitmq.eventing.knative.dev"
 
@@ -52,13 +58,13 @@ def trigger(
     broker: Any,
     attributes: dict[str, str] | None,
     subscriber: Manifest,
-    parallelism: int = MOST_AT_ONCE,
+    parallelism: int = MAX_PARALLELISM,
     dispatcher: Compute = DISPATCHER,
     delivery: Manifest | None = None,
 ) -> Manifest:
-    """Return a Trigger of the RabbitMQ broker. `parallelism` is the number of concurrent deliveries.
+    """Return a Trigger of the RabbitMQ broker.
 
-    Without `attributes` it takes all events.
+    `parallelism` is the number of concurrent deliveries. Without `attributes` it receives all events.
     """
     pods = {f"{_RABBITMQ}/parallelism": str(parallelism), **compute_annotations(dispatcher)}
     spec = {

@@ -32,9 +32,9 @@ _MODULES: Final = ("stack_configuration", "delivery", "environment_defaults", "r
 
 
 def __getattr__(name: str) -> Any:
-    """Import these names on first access: they load Pulumi's SDK, which small programs do without."""
+    """Import these names lazily, because they load Pulumi's SDK, which small programs do not need."""
     if name in __all__:
         for module in _MODULES:
-            if hasattr(found := importlib.import_module(f"components.settings.{module}"), name):
-                return getattr(found, name)
+            if hasattr(imported := importlib.import_module(f"components.settings.{module}"), name):
+                return getattr(imported, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,7 +1,7 @@
-"""Approval rules: which changes of functions wait until somebody approves them.
+"""Approval rules, which select the function changes that require approval.
 
-Rules are JSON text such as `[{"name": "replacing", "when": {"steps": ["replace"], "kinds":
-["Service"]}}]`. The stack configuration and the service use this parser.
+Rules are JSON such as `[{"name": "replacing", "when": {"steps": ["replace"], "kinds": ["Service"]}}]`. The
+stack configuration and the control plane both use this parser.
 """
 
 import json
@@ -24,7 +24,7 @@ MAX_RULES: Final = 32
 MAX_RUNS: Final = 10_000
 """Maximum number of durable runs of one function that have not ended."""
 TRIED_CALLS: Final = 100
-"""Past calls that new code is tried on."""
+"""The number of recorded invocations that a replay test uses."""
 _MAX_RESOURCES: Final = 1000
 _NAME: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 _FUNCTION: Final = re.compile(r"[\w.-]+/[\w.-]+", re.ASCII)
@@ -45,7 +45,7 @@ class Rule:
 
     name: str
     functions: frozenset[str] = frozenset()
-    """Functions that the rule is for, as `third party/name`. Empty: all."""
+    """Functions that the rule applies to, as `tenant/name`. Empty: all."""
     steps: frozenset[str] = frozenset(STEPS)
     """Operations that count, from STEPS."""
     kinds: frozenset[str] = frozenset()
@@ -61,9 +61,12 @@ class Rule:
     monthly_usd_above: float | None = None
     """Monthly cost in US dollars that the function's pods must exceed. It must also increase."""
     runs_above: int | None = None
-    """Number that the function's durable runs must exceed, of those that have not ended."""
+    """The number of unfinished durable runs that the function must exceed."""
     calls_differ_above: int | None = None
-    """Number of past calls that new code must answer otherwise, or fail at. With it all new code is tried."""
+    """The number of replayed invocations that differ or fail, which must be exceeded.
+
+    Setting it replay-tests all new code.
+    """
 
     def is_for(self, function: object) -> bool:
         """Return whether the rule is for a function."""
@@ -71,57 +74,59 @@ class Rule:
 
     @property
     def limits_demand(self) -> bool:
-        """Whether the rule looks at what pods may take."""
+        """Whether the rule checks the pods' resource limits or cost."""
         return (self.cores_above, self.gib_above, self.monthly_usd_above) != (None, None, None)
 
 
 def parse(text: str) -> tuple[Rule, ...]:
     """Parse the rules of a JSON text. Raises InvalidRules with all mistakes."""
     try:
-        found = json.loads(text)
+        items = json.loads(text)
     except ValueError as error:
         raise InvalidRules([f"invalid JSON ({error}); expected a list of rules"]) from None
-    if not isinstance(found, list) or not 0 < len(found) <= MAX_RULES:
+    if not isinstance(items, list) or not 0 < len(items) <= MAX_RULES:
         raise InvalidRules([f"expected a JSON list of 1 to {MAX_RULES} rules"])
     problems: list[str] = []
-    rules = [_rule(f"rule {number}", item, problems) for number, item in enumerate(found, 1)]
+    rules = [_rule(f"rule {number}", item, problems) for number, item in enumerate(items, 1)]
     names = [rule.name for rule in rules if rule.name]
-    twice = sorted({name for name in names if names.count(name) > 1})
-    problems += [f"{name!r} is used by several rules; rule names must be unique" for name in twice]
+    duplicates = sorted({name for name in names if names.count(name) > 1})
+    problems += [f"{name!r} is used by several rules; rule names must be unique" for name in duplicates]
     if problems:
         raise InvalidRules(problems)
     return tuple(rules)
 
 
-def _rule(place: str, item: Any, problems: list[str]) -> Rule:
+def _rule(location: str, item: Any, problems: list[str]) -> Rule:
     if not isinstance(item, dict):
-        problems.append(f'{place}: expected an object such as {{"name": "...", "when": {{...}}}}')
+        problems.append(f'{location}: expected an object such as {{"name": "...", "when": {{...}}}}')
         return Rule(name="")
-    _refuse_others(place, item, ("name", "when"), problems)
+    _reject_unknown_fields(location, item, ("name", "when"), problems)
     name, when = item.get("name"), item.get("when")
     if not isinstance(name, str) or not _NAME.fullmatch(name):
         problems.append(
-            f"{place}: name is {name!r}: expected 1 to 63 lowercase letters, digits and inner hyphens"
+            f"{location}: name is {name!r}: expected 1 to 63 lowercase letters, digits and inner hyphens"
         )
         name = ""
     if not isinstance(when, dict) or not when:
-        problems.append(f"{place}: when is {when!r}: expected one or more of {', '.join(_CONDITIONS)}")
+        problems.append(f"{location}: when is {when!r}: expected one or more of {', '.join(_CONDITIONS)}")
         return Rule(name=name)
-    _refuse_others(place, when, tuple(_CONDITIONS), problems)
-    found: dict[str, Any] = {}
+    _reject_unknown_fields(location, when, tuple(_CONDITIONS), problems)
+    conditions: dict[str, Any] = {}
     for key, condition in _CONDITIONS.items():
         if key in when and condition.accepts(when[key]):
-            found[condition.field] = condition.value(when[key])
+            conditions[condition.field] = condition.value(when[key])
         elif key in when:
-            problems.append(f"{place}: {key} is {when[key]!r}: expected {condition.allowed}")
-    return Rule(name=name, **found)
+            problems.append(f"{location}: {key} is {when[key]!r}: expected {condition.allowed}")
+    return Rule(name=name, **conditions)
 
 
-def _refuse_others(
-    place: str, item: Mapping[str, Any], allowed: tuple[str, ...], problems: list[str]
+def _reject_unknown_fields(
+    location: str, item: Mapping[str, Any], allowed: tuple[str, ...], problems: list[str]
 ) -> None:
     problems += [
-        f"{place}: unknown field {key!r}; allowed: {', '.join(allowed)}" for key in item if key not in allowed
+        f"{location}: unknown field {key!r}; allowed: {', '.join(allowed)}"
+        for key in item
+        if key not in allowed
     ]
 
 
@@ -135,17 +140,17 @@ class _Condition:
     allowed: str
 
 
-def _words(accepts: Callable[[str], object]) -> Callable[[Any], bool]:
-    return lambda given: (
-        isinstance(given, list)
-        and bool(given)
-        and all(isinstance(word, str) and accepts(word) for word in given)
+def _string_list(accepts: Callable[[str], object]) -> Callable[[Any], bool]:
+    return lambda value: (
+        isinstance(value, list)
+        and bool(value)
+        and all(isinstance(word, str) and accepts(word) for word in value)
     )
 
 
-def _count(field: str, most: int) -> _Condition:
-    allowed = f"an integer from 0 to {most}"
-    return _Condition(field, lambda n: type(n) in (int, float) and n in range(most + 1), int, allowed)
+def _count(field: str, maximum: int) -> _Condition:
+    allowed = f"an integer from 0 to {maximum}"
+    return _Condition(field, lambda n: type(n) in (int, float) and n in range(maximum + 1), int, allowed)
 
 
 def _amount(field: str) -> _Condition:
@@ -155,10 +160,14 @@ def _amount(field: str) -> _Condition:
 
 
 _CONDITIONS: Final[Mapping[str, _Condition]] = {
-    "steps": _Condition("steps", _words(STEPS.__contains__), frozenset, f"a list of {', '.join(STEPS)}"),
-    "kinds": _Condition("kinds", _words(_KIND.fullmatch), frozenset, 'a list of kinds such as "Service"'),
+    "steps": _Condition(
+        "steps", _string_list(STEPS.__contains__), frozenset, f"a list of {', '.join(STEPS)}"
+    ),
+    "kinds": _Condition(
+        "kinds", _string_list(_KIND.fullmatch), frozenset, 'a list of kinds such as "Service"'
+    ),
     "functions": _Condition(
-        "functions", _words(_FUNCTION.fullmatch), frozenset, 'a list of names such as "shop/prices"'
+        "functions", _string_list(_FUNCTION.fullmatch), frozenset, 'a list of names such as "shop/prices"'
     ),
     "more_than": _count("more_than", _MAX_RESOURCES),
     "runs_above": _count("runs_above", MAX_RUNS),

@@ -14,7 +14,7 @@ BY_JOB: Final = "job"
 BY_SERVICE: Final = "service"
 NEVER: Final = "never"
 REUSES: Final = (BY_JOB, BY_SERVICE, NEVER)
-"""Who makes the image of a function whose code alone has changed, of the one before; NEVER: it is built."""
+"""What derives a new image from the previous one if only the code changed. NEVER: a full build."""
 
 EXECUTOR_IMAGE: Final = (
     "ghcr.io/osscontainertools/kaniko:v1.29.1"
@@ -181,13 +181,13 @@ class BuildSettings(Group):
 
     @property
     def package_indexes(self) -> tuple[str, ...]:
-        """URLs where builds get packages. Go takes a list, in which some words are no URL."""
-        named = [self.python_index_url, self.npm_registry_url, *re.split("[,|]", self.go_proxy)]
-        return tuple(url for url in named if "://" in url)
+        """The URLs from which builds download packages. GOPROXY is a list that may contain keywords."""
+        urls = [self.python_index_url, self.npm_registry_url, *re.split("[,|]", self.go_proxy)]
+        return tuple(url for url in urls if "://" in url)
 
     @property
     def by_service(self) -> bool:
-        """Whether the service pushes images, and so needs the right to."""
+        """Whether the control plane pushes images, and so needs permission to."""
         return self.reuse == BY_SERVICE
 
     @property
@@ -202,24 +202,24 @@ class BuildSettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject requests above the limits, and a Secret that functions may read."""
-        found = []
+        errors = []
         if self.packages_secret.startswith("function-"):
-            found.append(
+            errors.append(
                 f"buildPackagesSecret is {self.packages_secret!r}, but functions can read Secrets whose "
                 "names start with function-; use another name"
             )
-        return found + [
-            f"buildRequests{unit} is {least} and buildLimits{unit} is {most}:"
+        return errors + [
+            f"buildRequests{unit} is {request} and buildLimits{unit} is {limit}:"
             " requests cannot exceed limits; raise the limits or lower the requests"
-            for unit, least, most in (
+            for unit, request, limit in (
                 ("Millicores", self.requests_millicores, self.limits_millicores),
                 ("Mib", self.requests_mib, self.limits_mib),
             )
-            if least > most
+            if request > limit
         ]
 
     def variables(self) -> dict[str, str]:
-        """Return the service's environment variables; it counts files in bytes."""
+        """Return the control plane's environment variables, with sizes in bytes."""
         return {
             **super().variables(),
             "SOURCE_MAX_FILE_BYTES": str(self.max_file_mib * _MIB or ""),

@@ -1,4 +1,4 @@
-"""What an environment stands on in its cluster: Knative, RabbitMQ, certificates, Secrets, and neighbours."""
+"""Settings for cluster dependencies: Knative, RabbitMQ, certificates, Secrets and namespaces."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
@@ -114,12 +114,12 @@ class TlsSettings(Group):
     """The value of cert-manager's `--cluster-resource-namespace`. Not used if `tlsIssuer` is set."""
 
     def problems(self, environment: str) -> list[str]:
-        """Reject what needs TLS where there is none: it would close all of RabbitMQ's ports."""
-        needing = {"tlsOnly": self.only, "tlsClientCertificates": self.client_certificates}
+        """Reject options that require TLS if it is disabled. They would close all of RabbitMQ's ports."""
+        tls_options = {"tlsOnly": self.only, "tlsClientCertificates": self.client_certificates}
         return [
             f"{key} is true, but tlsEnabled is false; set tlsEnabled to true, or {key} to false"
-            for key, wanted in needing.items()
-            if wanted and not self.enabled
+            for key, is_set in tls_options.items()
+            if is_set and not self.enabled
         ]
 
     def conflicts(self, settings: "PlatformSettings") -> list[str]:

@@ -1,4 +1,4 @@
-"""Delivery of the platform's own events: their types, ways and addresses."""
+"""Delivery of the platform's own events: their types, delivery mode and addresses."""
 
 from dataclasses import dataclass
 from typing import Final

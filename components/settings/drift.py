@@ -11,10 +11,10 @@ ALL_KINDS: Final = "all"
 REPAIRABLE_KINDS: Final = ("ServiceAccount", "ConfigMap", "Service", "Trigger", "PingSource", "DomainMapping")
 """Kinds of a function's objects whose drift can be repaired."""
 
-USUAL: Final = 30
-"""Stacks checked per minute by the embedded engine.
+DEFAULT_CHECKS_PER_MINUTE: Final = 30
+"""Stacks checked per minute by the built-in engine.
 
-Pulumi's CLI takes seconds a check, so its default is 0.
+Pulumi's CLI takes seconds per check, so its default is 0.
 """
 
 
@@ -41,5 +41,5 @@ class DriftSettings(Group):
 
     def rate(self, engine: str) -> int:
         """Return the checks per minute where this engine updates functions."""
-        usual = USUAL if engine == EMBEDDED else 0
-        return usual if self.checks_per_minute is None else self.checks_per_minute
+        default = DEFAULT_CHECKS_PER_MINUTE if engine == EMBEDDED else 0
+        return default if self.checks_per_minute is None else self.checks_per_minute

@@ -1,8 +1,7 @@
-"""Environments with their default quotas, and the number and size of the platform's pods.
+"""The environments with their default quotas, and the number and size of the platform's pods.
 
-The values are section 7's quotas and section 8's sizes of the platform contract. It has no limits, pods and
-claims for stg: its limits are twice its requests, its pods and claims lie between dev's and prd's. The
-stack's keys `quota*` and `service*` replace them. `local` has no row, because it enforces no quotas.
+The stack keys `quota*` and `service*` override these values. `local` has no entry, because it enforces no
+quotas.
 """
 
 from collections.abc import Mapping

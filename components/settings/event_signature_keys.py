@@ -1,6 +1,6 @@
-"""Keys for signatures of events, as lines of a Secret: which are allowed.
+"""Parses the lines of the Secret with the keys for event signatures.
 
-An update checks them before its first change, and the service when it reads them. Pure.
+An update validates them before its first change, and the control plane when it reads them.
 """
 
 import base64

@@ -45,7 +45,7 @@ class Setting:
     variable: str = ""
     """Environment variable of the automation service for the value. Empty: none."""
     lines: Reader | None = None
-    """Reads a line of a secret, for checks only. Raises BadLine. None: it has any text."""
+    """Validates one line of a secret. Raises BadLine. None: any content is allowed."""
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class Group:
         return []
 
     def variables(self) -> dict[str, str]:
-        """Return the service's environment variables; an empty text leaves one to the service's default."""
+        """Return the control plane's environment variables. An empty string selects its default."""
         return {
             field.metadata[SETTING].variable: _as_text(getattr(self, field.name), field.default)
             for field in with_variable(self)
@@ -96,34 +96,34 @@ def setting(
     variable: str = "",
     lines: Reader | None = None,
 ) -> Any:
-    """Return a field for a key whose text `read` turns into the value.
+    """Return a dataclass field for a stack key whose string `read` parses.
 
-    `default` holds where the key or the variable is not set, `derived` in its place where the key is not set.
-    SECRET in the place of `read` stands for a key that is set with `--secret`. `variable` names the service's
-    environment variable that the value becomes. The service reads it by the same declaration. `lines` checks
-    the lines of a secret.
+    `default` applies if the key or the variable is not set. `derived` replaces it if the key is not set.
+    SECRET instead of `read` marks a key that is set with `--secret`. `variable` names the environment
+    variable that passes the value to the control plane, which reads it by the same declaration. `lines`
+    validates the lines of a secret.
     """
     return dataclasses.field(default=default, metadata={SETTING: Setting(read, derived, variable, lines)})
 
 
-def named(name_in: Callable[[str], str]) -> Derived:
-    """Return a default that is a name of the environment."""
+def from_environment_name(name_in: Callable[[str], str]) -> Derived:
+    """Return a default that is derived from the environment's name."""
     return lambda environment, _: name_in(environment)
 
 
 def declared(group: type[Group], field: str) -> tuple[Setting, Any]:
     """Return how a field of a group is declared, and its default."""
-    found = next(each for each in dataclasses.fields(group) if each.name == field)
-    return found.metadata[SETTING], found.default
+    match = next(candidate for candidate in dataclasses.fields(group) if candidate.name == field)
+    return match.metadata[SETTING], match.default
 
 
 def arguments(kind: type[A], *groups: object, **others: Any) -> A:
     """Return a component's arguments: `others`, and for the rest the values of the same name in `groups`."""
     names = {field.name for field in dataclasses.fields(kind)}  # type: ignore[arg-type]
-    same = {name: value for group in groups for name, value in vars(group).items() if name in names}
-    return kind(**same | others)
+    inherited = {name: value for group in groups for name, value in vars(group).items() if name in names}
+    return kind(**inherited | others)
 
 
 def camel(name: str) -> str:
     """Return snake_case as camelCase."""
-    return re.sub(r"_([a-z])", lambda found: found[1].upper(), name)
+    return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)

@@ -1,7 +1,7 @@
-"""Reads the connections of functions that a stack has. Pure.
+"""Parses a stack's function connections.
 
-They are JSON text such as `{"orders-db": "postgres.data.svc:5432", "mail": "0.0.0.0/0:587"}`. The stack
-configuration and the service use this parser.
+They are JSON such as `{"orders-db": "postgres.data.svc:5432", "mail": "0.0.0.0/0:587"}`. The stack
+configuration and the control plane both use this parser.
 """
 
 import json
@@ -24,15 +24,15 @@ _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 def parse(text: str) -> tuple[Connection, ...]:
     """Return the connections, by name. Raises ValueError with all mistakes."""
     try:
-        found = json.loads(text)
+        entries = json.loads(text)
     except ValueError:
-        found = None
-    if not isinstance(found, dict):
+        entries = None
+    if not isinstance(entries, dict):
         raise ValueError(f"expected {_ALLOWED}")
     connections, problems = [], []
-    for name, said in sorted(found.items()):
+    for name, entry in sorted(entries.items()):
         try:
-            connections.append(_connection(name, said))
+            connections.append(_connection(name, entry))
         except ValueError as error:
             problems.append(f"{name}: {error}")
     if problems:
@@ -40,44 +40,47 @@ def parse(text: str) -> tuple[Connection, ...]:
     return tuple(connections)
 
 
-def _connection(name: str, said: Any) -> Connection:
+def _connection(name: str, entry: Any) -> Connection:
     values.label(name)
     if name == FUNCTIONS:
         raise ValueError("this name is reserved for functions of the same tenant; choose another name")
-    given = {_TO: said} if isinstance(said, str) else said
-    if not isinstance(given, dict) or not isinstance(given.get(_TO), str) or not given.keys() <= {*_KEYS}:
+    fields = {_TO: entry} if isinstance(entry, str) else entry
+    if not isinstance(fields, dict) or not isinstance(fields.get(_TO), str) or not fields.keys() <= {*_KEYS}:
         raise ValueError(
             'expected a destination such as "postgres.data.svc:5432", or an object with the destination in '
             f"`to` and optionally {_THIRD_PARTIES} or {_ALL_FUNCTIONS}"
         )
-    for_all, owners = given.get(_ALL_FUNCTIONS, False), given.get(_THIRD_PARTIES)
+    for_all, tenants = fields.get(_ALL_FUNCTIONS, False), fields.get(_THIRD_PARTIES)
     if not isinstance(for_all, bool):
         raise ValueError(f"{_ALL_FUNCTIONS} is {for_all!r}: expected true or false")
-    if owners is not None and not _are_third_parties(owners):
+    if tenants is not None and not _is_tenant_list(tenants):
         raise ValueError(
-            f'{_THIRD_PARTIES} is {owners!r}: expected a list such as ["acme"], or omit it to allow all '
+            f'{_THIRD_PARTIES} is {tenants!r}: expected a list such as ["acme"], or omit it to allow all '
             "tenants"
         )
     return Connection(
-        name=name, **_place(given[_TO]), third_parties=tuple(owners or ()), all_functions=for_all
+        name=name,
+        **_parse_destination(fields[_TO]),
+        third_parties=tuple(tenants or ()),
+        all_functions=for_all,
     )
 
 
-def _are_third_parties(given: Any) -> bool:
+def _is_tenant_list(value: Any) -> bool:
     return (
-        isinstance(given, list)
-        and bool(given)
-        and all(isinstance(each, str) and _THIRD_PARTY.fullmatch(each) for each in given)
+        isinstance(value, list)
+        and bool(value)
+        and all(isinstance(item, str) and _THIRD_PARTY.fullmatch(item) for item in value)
     )
 
 
-def _place(text: str) -> dict[str, Any]:
+def _parse_destination(text: str) -> dict[str, Any]:
     """Return the fields of a Connection for `{service}.{namespace}.svc:{port}` or `{network}:{port}`."""
     host, _, port = text.rpartition(":")
     if not host or not _PORT.fullmatch(port) or int(port) > 65535:
         raise ValueError(f"{text!r} does not end with a port, such as :5432")
-    if found := _SERVICE.fullmatch(host):
-        return {"service": (found[2], found[1]), "port": int(port)}
+    if match := _SERVICE.fullmatch(host):
+        return {"service": (match[2], match[1]), "port": int(port)}
     if "/" not in host:
         raise ValueError(
             f"{text!r} is neither a Service (postgres.data.svc:{port}) nor a CIDR range "

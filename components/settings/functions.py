@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from components.manifests.function_connections import Connection
-from components.manifests.kept_calls import Keeping, masks
+from components.manifests.kept_calls import HistorySettings, parse_masks
 from components.manifests.network_policies import EVERYWHERE, INTERNET
 from components.settings import function_connections, values
 from components.settings.fields import SECRET, Group, setting
@@ -27,34 +27,34 @@ _NONE: Final = "none"
 _OTHERS: Final = "*"
 _PUBLIC_INSTANCES: Final = 100
 _LABEL: Final = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
-_LONGEST_DOMAIN: Final = 200
+_MAX_DOMAIN_LENGTH: Final = 200
 """Leaves room for a function's name in the 253 characters of a host."""
 
 
 def _domain(value: str) -> str:
     """Validate a domain, below which functions get their names."""
     is_inside = f".{value}".endswith((".svc", ".cluster.local"))
-    if is_inside or len(value) > _LONGEST_DOMAIN or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value):
+    if is_inside or len(value) > _MAX_DOMAIN_LENGTH or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value):
         raise ValueError("expected a public domain name in lowercase, such as fn.example.com, without `*.`")
     return value
 
 
 def _instances(value: str) -> dict[str, int]:
-    """Parse numbers by third party, such as `20,acme=200`; the one without a name is for all others."""
-    found = [re.fullmatch(r"(?:([^\s=]+)=)?([0-9]{1,6})", part.strip()) for part in value.split(",")]
-    limits = {each[1] or _OTHERS: int(each[2]) for each in found if each}
-    if len(limits) != len(found):
+    """Parse limits by tenant, such as `20,acme=200`. The unnamed one applies to all other tenants."""
+    matches = [re.fullmatch(r"(?:([^\s=]+)=)?([0-9]{1,6})", part.strip()) for part in value.split(",")]
+    limits = {match[1] or _OTHERS: int(match[2]) for match in matches if match}
+    if len(limits) != len(matches):
         raise ValueError("expected a default limit and optional limits by tenant, such as 20,acme=200,eve=0")
     return limits
 
 
 def _masks(value: str) -> tuple[str, ...]:
     """Parse names of fields, separated by commas."""
-    return masks([name.strip() for name in value.split(",")])
+    return parse_masks([name.strip() for name in value.split(",")])
 
 
 def _networks(value: str) -> tuple[str, ...]:
-    """Parse networks in CIDR notation, separated by commas, or one of the words for some."""
+    """Parse comma-separated CIDR ranges, `internet` or `none`."""
     if value in (INTERNET, _NONE):
         return (INTERNET,) if value == INTERNET else ()
     try:
@@ -250,12 +250,12 @@ class FunctionSettings(Group):
         return self.domain not in ("", "localhost")
 
     @property
-    def keeping(self) -> Keeping:
-        """What is kept of calls at most."""
-        return Keeping(off=not self.calls, mask=self.calls_mask)
+    def keeping(self) -> HistorySettings:
+        """The environment's upper bound on invocation history."""
+        return HistorySettings(off=not self.calls, mask=self.calls_mask)
 
     def public_instances_of(self, third_party_id: str) -> int:
-        """Return how many instances the public functions of a third party may have together."""
+        """Return the maximum total number of instances of a tenant's public functions."""
         limits = _instances(self.public_instances) if self.public_instances else {}
         return limits.get(third_party_id, limits.get(_OTHERS, _PUBLIC_INSTANCES))
 
@@ -265,7 +265,7 @@ class FunctionSettings(Group):
         return function_connections.parse(self.connections or "{}")
 
     def problems(self, environment: str) -> list[str]:
-        """Reject a pause without steps, and what is for Prometheus or Loki without these."""
+        """Reject a pause without steps, and Prometheus or Loki options without their URL."""
         if self.rollout_pause_seconds and not self.rollout_steps:
             return [
                 f"functionRolloutPauseSeconds is '{self.rollout_pause_seconds}', but functionRolloutSteps "

@@ -30,10 +30,10 @@ def _resources(value: str) -> tuple[FluxResource, ...]:
 
 def _repository(value: str) -> str:
     """Parse an image repository: registry and path."""
-    found = values.registries(value)
-    if len(found) != 1 or "/" not in found[0]:
+    repositories = values.registries(value)
+    if len(repositories) != 1 or "/" not in repositories[0]:
         raise ValueError("expected one repository such as registry.example/team/functions, without a tag")
-    return found[0]
+    return repositories[0]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from components.settings.stack_configuration import PlatformSettings
 
 RIGHTS: Final = tuple(token_rules.RIGHTS)
-"""Rights that a user can have: those of API tokens."""
+"""The permissions that a user can have: those of API tokens."""
 
 EVERYBODY: Final = "*"
 
@@ -34,11 +34,11 @@ def is_trusted(url: str) -> bool:
     """Return whether a URL is safe from tampering: signing keys are loaded from it."""
     try:
         parts = urlsplit(url)
-        found = parts.hostname and parts.port != 0
+        has_host = parts.hostname and parts.port != 0
     except ValueError:
         return False
     plain = parts.scheme == "http" and parts.hostname in _LOOPBACK
-    return bool(found) and (parts.scheme == "https" or plain) and url.isprintable() and " " not in url
+    return bool(has_host) and (parts.scheme == "https" or plain) and url.isprintable() and " " not in url
 
 
 def is_issuer(url: str) -> bool:
@@ -48,23 +48,25 @@ def is_issuer(url: str) -> bool:
 
 def is_sign_out(address: str) -> bool:
     """Return whether a page may link to the address. A path with `//` would lead to another host."""
-    own = address.startswith("/") and not address.startswith(("//", "/\\"))
-    return (own and address.isprintable() and " " not in address) or is_trusted(address)
+    is_local_path = address.startswith("/") and not address.startswith(("//", "/\\"))
+    return (is_local_path and address.isprintable() and " " not in address) or is_trusted(address)
 
 
 def rights_of(text: str) -> Mapping[str, frozenset[str]]:
     """Return the permissions by group, e-mail address or EVERYBODY. Raises ValueError."""
     try:
-        found = json.loads(text)
+        entries = json.loads(text)
     except ValueError:
-        found = None
-    if not isinstance(found, dict) or not found:
+        entries = None
+    if not isinstance(entries, dict) or not entries:
         raise ValueError(f"expected {RIGHTS_ALLOWED}")
-    rights = {who: frozenset(map(str.strip, str(given).split(","))) for who, given in found.items()}
-    for who, given in rights.items():
-        if not who or not given <= set(RIGHTS):
-            raise ValueError(f"{who!r} has {found[who]!r}: expected {RIGHTS_ALLOWED}")
-    return rights
+    permissions = {
+        subject: frozenset(map(str.strip, str(value).split(","))) for subject, value in entries.items()
+    }
+    for subject, granted in permissions.items():
+        if not subject or not granted <= set(RIGHTS):
+            raise ValueError(f"{subject!r} has {entries[subject]!r}: expected {RIGHTS_ALLOWED}")
+    return permissions
 
 
 def _address(accepts: Callable[[str], bool], allowed: str) -> Callable[[str], str]:

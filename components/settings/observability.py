@@ -16,10 +16,10 @@ _LABEL: Final = re.compile(r"([a-z0-9.-]+/)?[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-
 
 def label_pairs(value: str) -> tuple[tuple[str, str], ...]:
     """Parse labels in the form `key=value`, separated by commas."""
-    found = [part.strip().partition("=") for part in value.split(",")]
-    if not all(_LABEL.fullmatch(key) and naming.is_label_value(text) for key, _, text in found):
+    pairs = [part.strip().partition("=") for part in value.split(",")]
+    if not all(_LABEL.fullmatch(key) and naming.is_label_value(text) for key, _, text in pairs):
         raise ValueError("expected labels such as release=prometheus, separated by commas")
-    return tuple((key, text) for key, _, text in found)
+    return tuple((key, text) for key, _, text in pairs)
 
 
 def otlp(value: str) -> str:
@@ -43,9 +43,9 @@ def percent(value: str) -> float:
     return _number(value, 50, 99.999)
 
 
-def _number(value: str, least: float, most: float) -> float:
-    if not re.fullmatch(r"\d{1,3}(\.\d{1,6})?", value) or not least <= float(value) <= most:
-        raise ValueError(f"expected a number from {least:g} to {most:g}")
+def _number(value: str, minimum: float, maximum: float) -> float:
+    if not re.fullmatch(r"\d{1,3}(\.\d{1,6})?", value) or not minimum <= float(value) <= maximum:
+        raise ValueError(f"expected a number from {minimum:g} to {maximum:g}")
     return float(value)
 
 

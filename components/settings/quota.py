@@ -39,18 +39,18 @@ class QuotaSettings(Group):
     def capacity(self, environment: str) -> Capacity | None:
         """Return the environment's quota; None in `local`, which does not enforce one."""
         row = CAPACITIES.get(environment)
-        set_here = {name: value for name, value in dataclasses.asdict(self).items() if value is not None}
-        return dataclasses.replace(row, **set_here) if row else None
+        overrides = {name: value for name, value in dataclasses.asdict(self).items() if value is not None}
+        return dataclasses.replace(row, **overrides) if row else None
 
     def problems(self, environment: str) -> list[str]:
         """Reject requests above the limits, defaults included."""
-        whole = self.capacity(environment) or self
-        found = []
+        effective = self.capacity(environment) or self
+        errors = []
         for unit, title in (("cores", "Cores"), ("gib", "Gib")):
-            least, most = (getattr(whole, f"{kind}_{unit}") for kind in ("requests", "limits"))
-            if least is not None and most is not None and least > most:
-                found.append(
-                    f"quotaRequests{title} is {least} and quotaLimits{title} is {most}:"
+            request, limit = (getattr(effective, f"{kind}_{unit}") for kind in ("requests", "limits"))
+            if request is not None and limit is not None and request > limit:
+                errors.append(
+                    f"quotaRequests{title} is {request} and quotaLimits{title} is {limit}:"
                     " requests cannot exceed limits; raise the limits or lower the requests"
                 )
-        return found
+        return errors

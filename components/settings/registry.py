@@ -8,7 +8,7 @@ import pulumi
 
 from components import naming
 from components.settings import values
-from components.settings.fields import SECRET, Group, named, setting
+from components.settings.fields import SECRET, Group, from_environment_name, setting
 
 REGISTRIES: Final = ("ghcr.io/osscontainertools", "ghcr.io/aquasecurity")
 """Default registries besides the platform's own: Kaniko's executor and Trivy are there."""
@@ -25,8 +25,8 @@ _WITH_LOGIN: Final = ("registry-1.docker.io", "ghcr.io", "registry.gitlab.com", 
 """Host suffixes of upstream registries that ECR can only read with credentials."""
 
 
-def _provider(environment: str, given: Mapping[str, Any]) -> str:
-    return OCI if environment == "local" or given.get("address") else ECR
+def _provider(environment: str, explicit: Mapping[str, Any]) -> str:
+    return OCI if environment == "local" or explicit.get("address") else ECR
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -49,11 +49,17 @@ class RegistrySettings(Group):
 
     Default: `{awsAccountId}.dkr.ecr.{awsRegion}.amazonaws.com` with ECR; `localhost:5001` in `local`.
     """
-    repository: str = setting(values.repository, "", derived=named(naming.functions_repository))
+    repository: str = setting(
+        values.repository, "", derived=from_environment_name(naming.functions_repository)
+    )
     """Repository for function images."""
-    cache_repository: str = setting(values.repository, "", derived=named(naming.cache_repository))
+    cache_repository: str = setting(
+        values.repository, "", derived=from_environment_name(naming.cache_repository)
+    )
     """Repository for cached build layers."""
-    service_repository: str = setting(values.repository, "", derived=named(naming.service_repository))
+    service_repository: str = setting(
+        values.repository, "", derived=from_environment_name(naming.service_repository)
+    )
     """Repository for the platform's own image."""
     push_address: str = setting(values.registry_host, "", variable="REGISTRY_PUSH_ADDRESS")
     """OCI only. Address at which pods reach the registry.
@@ -109,19 +115,21 @@ class RegistrySettings(Group):
 
     def variables(self) -> dict[str, str]:
         """Return the service's environment variables. Those for new repositories are only for ECR."""
-        found = {**super().variables(), "ECR_KMS_KEY_ARN": self.kms_key_arn}
+        all_variables = {**super().variables(), "ECR_KMS_KEY_ARN": self.kms_key_arn}
         return {
-            name: text for name, text in found.items() if self.provider == ECR or not name.startswith("ECR_")
+            name: text
+            for name, text in all_variables.items()
+            if self.provider == ECR or not name.startswith("ECR_")
         }
 
     def problems(self, environment: str) -> list[str]:
         """Reject settings that the selected kind of registry does not support."""
         if self.provider == ECR:
-            return [*self._foreign_to_ecr(), *self._upstream_problems()]
+            return [*self._ecr_problems(), *self._upstream_problems()]
         return self._oci_problems()
 
-    def _foreign_to_ecr(self) -> list[str]:
-        given = {
+    def _ecr_problems(self) -> list[str]:
+        oci_options = {
             "registryAddress": self.address,
             "registryPushAddress": self.push_address,
             "registryInsecure": self.insecure,
@@ -130,8 +138,8 @@ class RegistrySettings(Group):
         return [
             f"{key} is set, but registryProvider is {ECR!r}, which derives its address from the account "
             f"and region and uses IAM for access; remove the key, or set registryProvider to {OCI}"
-            for key, found in given.items()
-            if found
+            for key, value in oci_options.items()
+            if value
         ]
 
     def _upstream_problems(self) -> list[str]:
@@ -145,15 +153,15 @@ class RegistrySettings(Group):
         return []
 
     def _oci_problems(self) -> list[str]:
-        found = []
+        errors = []
         if not self.address:
-            found.append(
+            errors.append(
                 f"registryAddress is required when registryProvider is {OCI!r}; set it to the registry's "
                 "host[:port]"
             )
         if self.upstream:
-            found.append(
+            errors.append(
                 f"registryUpstream is {self.upstream!r} and registryProvider is {OCI!r}: only ECR caches"
                 " images of other registries; remove the key"
             )
-        return found
+        return errors

@@ -22,13 +22,13 @@ _NO_SCANS: Final = "none"
 
 
 def _image(value: str) -> str:
-    """Parse an image, or `none` as an empty text."""
+    """Parse an image, or `none` as an empty string."""
     return "" if value == _NO_SCANS else values.image(value)
 
 
 @dataclass(frozen=True, kw_only=True)
 class ScanSettings(Group):
-    """Scans of images that run, and of each new one before its rollout if `builds` is set.
+    """Scans of running images, and of each new one before its rollout if `builds` is set.
 
     Findings block rollouts only if `severity` is set.
     """
@@ -97,18 +97,18 @@ class ScanSettings(Group):
 
     @property
     def of_running(self) -> "ScanSettings":
-        """The policy by which images that run are judged.
+        """The policy for running images.
 
-        Where no severity blocks a rollout, these are critical findings that a new build would remove.
+        If no severity blocks rollouts, it reports critical findings that a rebuild would fix.
         """
         return self if self.severity else ScanSettings(severity=SEVERITIES[0], ignore_unfixed=True)
 
     def problems(self, environment: str) -> list[str]:
         """Reject a policy that would block every image, and an invalid timeout."""
-        found = []
+        errors = []
         if self.severity and not self.image and self.missing != ALLOW:
-            found.append(
+            errors.append(
                 f"scanSeverity is {self.severity!r} and scanImage is 'none', so every rollout would be "
                 "blocked; remove scanImage, or set scanMissing to allow"
             )
-        return found
+        return errors

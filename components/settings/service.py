@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 LOG_LEVELS: Final = ("debug", "info", "warn", "error")
 """Log levels of the platform's programs."""
 _DEFAULT_LOG_LEVELS: Final = {"dev": "debug", "stg": "info", "prd": "warn"}
-"""Log levels by environment, from section 8 of the platform contract."""
+"""Default log levels by environment."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -114,11 +114,11 @@ class ServiceSettings(Group):
 
     def applied(self, capacity: Capacity) -> Capacity:
         """Return the environment's capacity with these settings applied."""
-        fewest = self.replicas or min(capacity.service_min_pods, self.max_replicas or capacity.service_pods)
+        min_pods = self.replicas or min(capacity.service_min_pods, self.max_replicas or capacity.service_pods)
         return dataclasses.replace(
             capacity,
-            service_min_pods=fewest,
-            service_pods=self.max_replicas or max(capacity.service_pods, fewest),
+            service_min_pods=min_pods,
+            service_pods=self.max_replicas or max(capacity.service_pods, min_pods),
             service=Compute(
                 cpu_requests=self.requests_millicores or capacity.service.cpu_requests,
                 memory_requests=self.requests_mib or capacity.service.memory_requests,
@@ -131,15 +131,20 @@ class ServiceSettings(Group):
         """Reject minimums above their maximums, defaults included."""
         if environment not in CAPACITIES:
             return []
-        whole = self.applied(CAPACITIES[environment])
+        effective = self.applied(CAPACITIES[environment])
         pairs = (
-            ("Replicas", whole.service_min_pods, "MaxReplicas", whole.service_pods),
-            ("RequestsMillicores", whole.service.cpu_requests, "LimitsMillicores", whole.service.cpu_limits),
-            ("RequestsMib", whole.service.memory_requests, "LimitsMib", whole.service.memory_limits),
+            ("Replicas", effective.service_min_pods, "MaxReplicas", effective.service_pods),
+            (
+                "RequestsMillicores",
+                effective.service.cpu_requests,
+                "LimitsMillicores",
+                effective.service.cpu_limits,
+            ),
+            ("RequestsMib", effective.service.memory_requests, "LimitsMib", effective.service.memory_limits),
         )
         return [
-            f"service{low} is {least} and service{high} is {most}: the first cannot exceed the second; "
+            f"service{low} is {minimum} and service{high} is {maximum}: the first cannot exceed the second; "
             "raise the second or lower the first"
-            for low, least, high, most in pairs
-            if least > most
+            for low, minimum, high, maximum in pairs
+            if minimum > maximum
         ]

@@ -54,7 +54,7 @@ class SettingsError(pulumi.RunError, ValueError):
         self.problems = tuple(problems)
 
 
-def _joined(text: str) -> str:
+def _join_list(text: str) -> str:
     """Convert a YAML list to comma-separated text. Pulumi passes such a list as JSON."""
     if not text.startswith("["):
         return text
@@ -155,16 +155,16 @@ class PlatformSettings(Group):
         if not self.allowed_registries:
             object.__setattr__(self, "allowed_registries", (self.registry_address, *REGISTRIES))
         if self.scan.image == SCANNER_IMAGE and not self.scan.builds and not self._allows(SCANNER_IMAGE):
-            # Nobody asked for scans, and this environment takes its images from elsewhere.
+            # Scans were not requested, and this environment does not allow the scanner's registry.
             object.__setattr__(self, "scan", replace(self.scan, image=""))
 
     def variables(self) -> dict[str, str]:
         """Return the service's environment variables for the options of all groups."""
-        found = super().variables()
+        result = super().variables()
         for name in GROUPS:
-            found |= getattr(self, name).variables()
+            result |= getattr(self, name).variables()
         rate = str(self.drift.rate(self.engine))
-        return {**found, "AWS_REGION": self.storage_region, "DRIFT_CHECKS_PER_MINUTE": rate}
+        return {**result, "AWS_REGION": self.storage_region, "DRIFT_CHECKS_PER_MINUTE": rate}
 
     @property
     def registry_address(self) -> str:
@@ -178,19 +178,19 @@ class PlatformSettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject images that admission policies would block, and options whose counterpart is off."""
-        found = [problem for name in GROUPS for problem in getattr(self, name).conflicts(self)]
-        home = self.registry_address
-        elsewhere = "add its registry, or move the image to an allowed registry"
+        errors = [problem for name in GROUPS for problem in getattr(self, name).conflicts(self)]
+        registry = self.registry_address
+        default_remedy = "add its registry, or move the image to an allowed registry"
         remedies = {
             f"the function images in {self.functions_image}": (
-                f"add {home}, or set registryAddress and registryRepository to an allowed location"
+                f"add {registry}, or set registryAddress and registryRepository to an allowed location"
             ),
-            f"serviceImage {self.service_image}": elsewhere,
-            f"buildExecutorImage {self.builds.executor_image}": elsewhere,
-            **({f"scanImage {self.scan.image}": elsewhere} if self.scan.image else {}),
+            f"serviceImage {self.service_image}": default_remedy,
+            f"buildExecutorImage {self.builds.executor_image}": default_remedy,
+            **({f"scanImage {self.scan.image}": default_remedy} if self.scan.image else {}),
             **{f"functionImageSources {source}": "add it" for source in self.functions.image_sources},
         }
-        return found + [
+        return errors + [
             f"allowedRegistries is {','.join(self.allowed_registries)!r}, which does not include {image}; "
             f"{remedy}"
             for image, remedy in remedies.items()
@@ -203,12 +203,12 @@ class PlatformSettings(Group):
     @property
     def capacity(self) -> Capacity | None:
         """The environment's quota; None in `local`, which does not enforce one."""
-        whole = self.quota.capacity(self.environment)
-        return self.service.applied(whole) if whole else None
+        quota = self.quota.capacity(self.environment)
+        return self.service.applied(quota) if quota else None
 
     @property
     def joined_mesh(self) -> Mesh | None:
-        """The mesh with what it needs. None: none, as in `local`."""
+        """The service mesh. None if there is none, as in `local`."""
         return MESHES[self.mesh] if self.mesh and self.capacity else None
 
     @property
@@ -226,15 +226,16 @@ class PlatformSettings(Group):
     def from_config(cls, config: pulumi.Config) -> "PlatformSettings":
         """Read the running program's stack configuration. Raises SettingsError."""
         prefix = f"{config.name}:"
-        given = {key.removeprefix(prefix) for key in CONFIG.get() if key.startswith(prefix)}
+        configured = {key.removeprefix(prefix) for key in CONFIG.get() if key.startswith(prefix)}
         secrets = {name: config.get_secret(name) for name, key in KEYS.items() if key.is_secret}
-        open_ = [name for name in secrets if config.get(name) and not is_config_secret(prefix + name)]
-        texts = {name: config.get(name) or "" for name in sorted({*given, *KEYS} - secrets.keys())}
-        if wrong := [*_bad_lines({name: config.get(name) or "" for name in secrets})]:
-            raise SettingsError(wrong)
+        plaintext = [name for name in secrets if config.get(name) and not is_config_secret(prefix + name)]
+        texts = {name: config.get(name) or "" for name in sorted({*configured, *KEYS} - secrets.keys())}
+        if errors := [*_bad_lines({name: config.get(name) or "" for name in secrets})]:
+            raise SettingsError(errors)
         texts |= {name: CONFIG.get().get(key, "") for name, key in _OF_PROVIDERS.items() if not texts[name]}
         return cls.parse(
-            {name: text for name, text in texts.items() if text or name in given} | dict.fromkeys(open_, ""),
+            {name: text for name, text in texts.items() if text or name in configured}
+            | dict.fromkeys(plaintext, ""),
             {name: value for name, value in secrets.items() if value is not None},
         )
 
@@ -247,7 +248,7 @@ class PlatformSettings(Group):
         A secret key among the plain texts is an error.
         """
         problems = [
-            f"unknown key {key}{_nearest(key)}; see docs/reference/stack-keys.md"
+            f"unknown key {key}{_suggestion(key)}; see docs/reference/stack-keys.md"
             for key in sorted(texts.keys() - KEYS.keys())
         ]
         problems += [
@@ -258,24 +259,24 @@ class PlatformSettings(Group):
         ]
         if not texts.get("environment"):  # the only key without a default
             problems.append(f"environment is not set; set it to one of {', '.join(ENVIRONMENTS)}")
-        given, broken = _read(texts, secrets or {}, problems)
+        parsed, invalid_groups = _read(texts, secrets or {}, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
-        environment = given[""].get("environment", "")
-        explicit = {group: dict(found) for group, found in given.items()}
+        environment = parsed[""].get("environment", "")
+        explicit = {group: dict(fields) for group, fields in parsed.items()}
         for key in KEYS.values():
             if key.setting.derived and key.field not in explicit[key.group]:
-                given[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
-        own = given[""]
-        groups: dict[str, Any] = {name: kind(**given[name]) for name, kind in GROUPS.items()}
+                parsed[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
+        top_level = parsed[""]
+        groups: dict[str, Any] = {name: kind(**parsed[name]) for name, kind in GROUPS.items()}
         for name, group in groups.items():
-            problems += [] if name in broken else group.problems(environment)
+            problems += [] if name in invalid_groups else group.problems(environment)
         missing = groups["aws"].without_account(groups["registry"].provider)
-        problems += [] if not environment or {"aws", "registry"} & broken else missing
-        if environment and not broken and not missing:
-            problems += cls(**own, **groups).problems(environment)
+        problems += [] if not environment or {"aws", "registry"} & invalid_groups else missing
+        if environment and not invalid_groups and not missing:
+            problems += cls(**top_level, **groups).problems(environment)
         if problems:
             raise SettingsError(problems)
-        return cls(**own, **groups)
+        return cls(**top_level, **groups)
 
 
 GROUPS: Final[Mapping[str, type[Group]]] = {
@@ -295,23 +296,23 @@ KEYS: Final[Mapping[str, Key]] = {
 def _read(
     texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]], problems: list[str]
 ) -> tuple[dict[str, dict[str, Any]], set[str]]:
-    """Return the values by group and field, and the groups with an invalid one. Empty texts are left out."""
-    given: dict[str, dict[str, Any]] = {group: {} for group in ("", *GROUPS)}
-    broken = set()
+    """Return the values by group and field, and the groups with an invalid one. Skip empty strings."""
+    parsed: dict[str, dict[str, Any]] = {group: {} for group in ("", *GROUPS)}
+    invalid_groups = set()
     for name, text in texts.items():
         if (key := KEYS.get(name)) and text and key.setting.read:
             try:
-                given[key.group][key.field] = key.setting.read(_joined(text))
+                parsed[key.group][key.field] = key.setting.read(_join_list(text))
             except ValueError as error:
                 problems.append(f"{name} is {text!r}: {error}")
-                broken.add(key.group)
+                invalid_groups.add(key.group)
     for name, value in secrets.items():
-        given[KEYS[name].group][KEYS[name].field] = value
-    return given, broken
+        parsed[KEYS[name].group][KEYS[name].field] = value
+    return parsed, invalid_groups
 
 
 def _bad_lines(secrets: Mapping[str, str]) -> Iterator[str]:
-    """Yield what the service would not take of secrets, without their texts."""
+    """Yield errors for secret lines that the control plane would reject, without their content."""
     for name, text in secrets.items():
         if read := KEYS[name].setting.lines:
             for number, line in enumerate(text.splitlines(), 1):
@@ -321,6 +322,6 @@ def _bad_lines(secrets: Mapping[str, str]) -> Iterator[str]:
                     yield f"{name}, line {number}: {error}"
 
 
-def _nearest(key: str) -> str:
-    found = difflib.get_close_matches(key, KEYS, n=3)
-    return f" (did you mean {' or '.join(found)}?)" if found else ""
+def _suggestion(key: str) -> str:
+    matches = difflib.get_close_matches(key, KEYS, n=3)
+    return f" (did you mean {' or '.join(matches)}?)" if matches else ""

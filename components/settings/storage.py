@@ -8,7 +8,7 @@ import pulumi
 
 from components import naming
 from components.settings import values
-from components.settings.fields import SECRET, Group, named, setting
+from components.settings.fields import SECRET, Group, from_environment_name, setting
 
 AWS: Final = "aws"
 """S3 buckets, created by the platform."""
@@ -17,9 +17,9 @@ S3_COMPATIBLE: Final = "s3-compatible"
 STORAGE_PROVIDERS: Final = (AWS, S3_COMPATIBLE)
 
 
-def _provider(environment: str, given: Mapping[str, Any]) -> str:
-    elsewhere = given.get("endpoint") or given.get("access_key_id")
-    return S3_COMPATIBLE if environment == "local" or elsewhere else AWS
+def _provider(environment: str, explicit: Mapping[str, Any]) -> str:
+    is_external = explicit.get("endpoint") or explicit.get("access_key_id")
+    return S3_COMPATIBLE if environment == "local" or is_external else AWS
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,11 +65,11 @@ class StorageSettings(Group):
     """
     secret_access_key: pulumi.Output[str] | None = setting(SECRET, None)
     """Secret access key that belongs to `storageAccessKeyId`."""
-    source_bucket: str = setting(values.bucket, "", derived=named(naming.source_bucket))
+    source_bucket: str = setting(values.bucket, "", derived=from_environment_name(naming.source_bucket))
     """Bucket for the source code of functions."""
-    context_bucket: str = setting(values.bucket, "", derived=named(naming.context_bucket))
+    context_bucket: str = setting(values.bucket, "", derived=from_environment_name(naming.context_bucket))
     """Bucket for build contexts."""
-    state_bucket: str = setting(values.bucket, "", derived=named(naming.state_bucket))
+    state_bucket: str = setting(values.bucket, "", derived=from_environment_name(naming.state_bucket))
     """Bucket for the stacks of functions and the code of their revisions.
 
     The stack output `state_url` contains its address.
@@ -90,29 +90,29 @@ class StorageSettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete static key, settings of another provider, and a bucket with two uses."""
-        found = []
+        errors = []
         if bool(self.access_key_id) != (self.secret_access_key is not None):
-            found.append(
+            errors.append(
                 "storageAccessKeyId and storageSecretAccessKey must be set together; set both, or "
                 "neither to use IAM roles"
             )
-        foreign_to_aws = {
+        s3_compatible_options = {
             "storageEndpoint": self.endpoint,
             "storageRegion": self.region,
             "storagePathStyle": "" if self.path_style else "false",
             "storageAccessKeyId": self.access_key_id,
         }
-        found += [
+        errors += [
             f"{key} is {text!r}, but storageProvider is {AWS!r}, which uses awsRegion and IAM roles; "
             f"remove the key, or set storageProvider to {S3_COMPATIBLE}"
-            for key, text in foreign_to_aws.items()
+            for key, text in s3_compatible_options.items()
             if text and self.provider == AWS
         ]
         buckets = [self.source_bucket, self.context_bucket, self.state_bucket]
         if len(set(buckets)) < len(buckets):
-            found.append(
+            errors.append(
                 "storageSourceBucket, storageContextBucket and storageStateBucket are "
                 f"{', '.join(buckets)}: build contexts expire and state files are overwritten, so use "
                 "three different buckets"
             )
-        return found
+        return errors

@@ -1,6 +1,6 @@
-"""API tokens with their rights, as lines of a Secret: which are allowed.
+"""Parses the lines of the Secret with API tokens and their permissions.
 
-An update checks them before its first change, and the service when it reads them. Pure.
+An update validates them before its first change, and the control plane when it reads them.
 """
 
 import hashlib
@@ -12,7 +12,7 @@ from typing import Final
 from components.settings.fields import BadLine
 
 MIN_CHARACTERS: Final = 16
-"""Shorter tokens are refused, because they could be guessed."""
+"""Shorter tokens are rejected, because they could be guessed."""
 
 READ: Final = "read"
 OPERATE: Final = "operate"
@@ -20,7 +20,7 @@ OPERATE: Final = "operate"
 DEPLOY: Final = "deploy"
 APPROVE: Final = "approve"
 DATA: Final = "data"
-"""See events and answers of kept calls."""
+"""See event data and responses in the invocation history."""
 
 RIGHTS: Final[Mapping[str, frozenset[str]]] = {
     READ: frozenset({READ}),
@@ -29,7 +29,7 @@ RIGHTS: Final[Mapping[str, frozenset[str]]] = {
     APPROVE: frozenset({READ, APPROVE}),
     DATA: frozenset({READ, DATA}),
 }
-"""Rights that each right includes."""
+"""The permissions that each permission includes."""
 
 _FIELDS: Final = re.compile(r"\s+(?=[a-z]+=)")
 _NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._@+-]{0,61}[A-Za-z0-9])?")
@@ -37,7 +37,7 @@ _NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._@+-]{0,61}[A-Za-z0-9])?")
 
 @dataclass(frozen=True, kw_only=True)
 class TokenLine:
-    """A token with its holder's name and rights."""
+    """A token with its holder's name and permissions."""
 
     token: str
     name: str
@@ -48,15 +48,15 @@ def token(line: str) -> TokenLine | None:
     """Return a token: `TOKEN name=ann rights=read,deploy`; None for a comment. Raises BadLine."""
     if not line or line.split(maxsplit=1)[0] == "#":
         return None
-    found, *fields = _FIELDS.split(line)
-    if len(found) < MIN_CHARACTERS:
-        raise BadLine(f"the token has {len(found)} characters; expected at least {MIN_CHARACTERS}")
-    given = dict(field.split("=", 1) for field in fields)
-    if len(given) != len(fields) or not given.keys() <= {"name", "rights"}:
+    secret, *fields = _FIELDS.split(line)
+    if len(secret) < MIN_CHARACTERS:
+        raise BadLine(f"the token has {len(secret)} characters; expected at least {MIN_CHARACTERS}")
+    attributes = dict(field.split("=", 1) for field in fields)
+    if len(attributes) != len(fields) or not attributes.keys() <= {"name", "rights"}:
         raise BadLine("only name= and rights= may follow a token, each at most once")
-    name = given.get("name", "")
-    rights = [right.strip() for right in given.get("rights", OPERATE).split(",")]
-    if "name" in given and not _NAME.fullmatch(name):
+    name = attributes.get("name", "")
+    rights = [permission.strip() for permission in attributes.get("rights", OPERATE).split(",")]
+    if "name" in attributes and not _NAME.fullmatch(name):
         raise BadLine(
             "name: expected up to 63 letters, digits and . _ @ + -, starting and ending with a "
             "letter or digit"
@@ -66,7 +66,9 @@ def token(line: str) -> TokenLine | None:
     if APPROVE in rights and not name:
         raise BadLine("rights: `approve` requires name=, because users may not approve their own plans")
     return TokenLine(
-        token=found, name=name, rights=frozenset(one for right in rights for one in RIGHTS[right])
+        token=secret,
+        name=name,
+        rights=frozenset(implied for permission in rights for implied in RIGHTS[permission]),
     )
 
 

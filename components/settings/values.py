@@ -21,12 +21,12 @@ _SHARE: Final = re.compile(r"[1-9][0-9]?")
 
 
 def text(value: str) -> str:
-    """Return any text as it is."""
+    """Return any string unchanged."""
     return value
 
 
 def accepted(accepts: Callable[[str], object], allowed: str) -> Callable[[str], str]:
-    """Return a parser that leaves the texts unchanged that `accepts` is true for, and asks for `allowed`."""
+    """Return a parser that checks a string with `accepts`. Its error message names `allowed`."""
 
     def read(value: str) -> str:
         if not accepts(value):
@@ -37,12 +37,12 @@ def accepted(accepts: Callable[[str], object], allowed: str) -> Callable[[str], 
 
 
 def matching(pattern: str, allowed: str) -> Callable[[str], str]:
-    """Return a parser of the texts that match a regular expression."""
+    """Return a parser of strings that match a regular expression."""
     return accepted(lambda value: re.fullmatch(pattern, value), allowed)
 
 
 def checked(parse: Callable[[str], Any]) -> Callable[[str], str]:
-    """Return a parser that refuses what `parse` does and keeps the text, which the service parses again."""
+    """Return a parser that validates with `parse` but keeps the string for the control plane."""
 
     def read(value: str) -> str:
         parse(value)
@@ -52,7 +52,7 @@ def checked(parse: Callable[[str], Any]) -> Callable[[str], str]:
 
 
 def listed(accepts: Callable[[str], object], allowed: str) -> Callable[[str], tuple[str, ...]]:
-    """Return a parser of comma-separated texts that `accepts` is true for."""
+    """Return a parser of comma-separated strings that each satisfy `accepts`."""
     return lambda value: tuple(accepted(accepts, allowed)(part.strip()) for part in value.split(","))
 
 
@@ -100,18 +100,18 @@ def https_url(value: str) -> str:
 
 @dataclass(frozen=True)
 class within:  # noqa: N801 - a reader like the others
-    """Reads whole numbers within these bounds, both included."""
+    """Parses an integer within inclusive bounds."""
 
     least: int
     most: int
     allowed: str = ""
-    """What a refusal asks for, if the bounds do not say it all."""
+    """The expected values in error messages, if the bounds do not describe them."""
 
     def __call__(self, value: str) -> int:
         """Return the number."""
         if not (re.fullmatch("[0-9]{1,20}", value) and self.least <= int(value) <= self.most):
-            usual = f"an integer from {self.least} to {self.most}"
-            raise ValueError(f"expected {self.allowed or usual}")
+            default = f"an integer from {self.least} to {self.most}"
+            raise ValueError(f"expected {self.allowed or default}")
         return int(value)
 
 
@@ -131,14 +131,14 @@ def percents(value: str) -> tuple[int, ...]:
 
 def registries(value: str) -> tuple[str, ...]:
     """Parse registries in the form host[:port][/prefix], separated by commas."""
-    found = tuple(part.strip().rstrip("/") for part in value.split(","))
-    wrong = [part for part in found if not (_REGISTRY.fullmatch(part) and _has_port(f"https://{part}"))]
-    if wrong:
-        listed = ", ".join(repr(part) for part in wrong)
+    items = tuple(part.strip().rstrip("/") for part in value.split(","))
+    invalid = [part for part in items if not (_REGISTRY.fullmatch(part) and _has_port(f"https://{part}"))]
+    if invalid:
+        listed = ", ".join(repr(part) for part in invalid)
         raise ValueError(
             f"{listed} is not a registry; expected a comma-separated list of host[:port][/prefix]"
         )
-    return found
+    return items
 
 
 def cidr(value: str) -> str:
@@ -213,7 +213,7 @@ kms_key_arn: Final = matching(
     r"arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{12}:key/[A-Za-z0-9-]+",
     "a KMS key ARN such as arn:aws:kms:us-west-2:123456789012:key/1234abcd-..., not an alias",
 )
-"""Policies need the key itself, so an alias is refused."""
+"""Policies need the key itself, so an alias is rejected."""
 secret_arn: Final = matching(
     r"arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:\d{12}:secret:ecr-pullthroughcache/[^\s*?]+",
     "a secret ARN such as "

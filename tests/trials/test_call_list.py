@@ -15,7 +15,7 @@ from automation.runs import calls
 from automation.runs.calls import InvocationRecord, PodInvocationBuffer, RunFilter
 from automation.runs.list import Query
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases
 
@@ -76,7 +76,9 @@ def test_a_call_is_found_by_its_id_with_data_for_those_who_may_see_it(with_data,
 
 
 @pytest.mark.parametrize(
-    ("keeping", "count"), [(Keeping(off=True), 0), (Keeping(mask=("order",)), 10), (None, 0)], ids=str
+    ("keeping", "count"),
+    [(HistorySettings(off=True), 0), (HistorySettings(mask=("order",)), 10), (None, 0)],
+    ids=str,
 )
 async def test_what_may_not_be_kept_any_more_is_erased(world, keeping, count):
     changed = world.function_deploy(has_source=False, configuration=Configuration(calls=keeping))
@@ -90,7 +92,7 @@ def test_calls_are_bounded_in_age_and_number_and_odd_ones_stay_longest(world):
     odd = call(world, -5000, code="RUNTIME_ERROR")
     many = [call(world, -number, **({"sample": None} if number % 2 else {})) for number in range(1, 2400)]
     kept = calls.merge_invocations(
-        [odd, call(world, -8 * 86_400_000, code="X"), *many], Keeping(), world.clock()
+        [odd, call(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
     )
     assert (len(kept), sum(bool(one.sample) for one in kept), kept[-1]) == (
         2 * calls.MAX_INVOCATIONS,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from monitor.trial import caller
 from tests.trials.shop import orders
 from tests.trials.workbench import verdict
@@ -33,7 +33,7 @@ MISSED = {
 def calls_of(workbench):
     @functools.cache
     def kept(name):
-        calls = workbench.kept(name, orders(60), Keeping(requests=True))
+        calls = workbench.kept(name, orders(60), HistorySettings(requests=True))
         # The mailer had no server here, and would have had one in its time.
         return [dataclasses.replace(one, code="") for one in calls] if name == "mailer" else calls
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from tests.automation.tables import cases
 from tests.trials.shop import orders
 from tests.trials.workbench import KEY
@@ -17,12 +17,12 @@ def kept(request, workbench):
     if missing := workbench.missing(request.param):
         pytest.skip(missing)
     return lambda events, keeping=None, **more: workbench.kept(
-        request.param, events, keeping or Keeping(), **more
+        request.param, events, keeping or HistorySettings(), **more
     )
 
 
 def test_a_call_is_kept_with_its_event_its_answer_and_its_requests(kept, bank):
-    (call,) = kept([ORDER], Keeping(requests=True))
+    (call,) = kept([ORDER], HistorySettings(requests=True))
     assert (call.event.id, call.event.subject, call.code) == ("e0", "order 0", "")
     assert json.loads(call.sample["body"]) == ORDER
     assert call.sample["headers"]["ce-id"] == "e0"
@@ -33,7 +33,9 @@ def test_a_call_is_kept_with_its_event_its_answer_and_its_requests(kept, bank):
 
 
 def test_what_is_masked_is_nowhere(kept):
-    (call,) = kept([ORDER], Keeping(mask=("amount", "customer", "receipt", "subject", "to"), requests=True))
+    (call,) = kept(
+        [ORDER], HistorySettings(mask=("amount", "customer", "receipt", "subject", "to"), requests=True)
+    )
     assert json.loads(call.sample["body"])["customer"] == {"name": "masked", "age": 0}
     answer = json.loads(call.sample["answer"])
     assert answer == {"order": 17, "receipt": "masked", "thanks": "Thank you, masked"}
@@ -41,7 +43,7 @@ def test_what_is_masked_is_nowhere(kept):
     assert [text for text in ("Ada", KEY, "EUR", "order 0") if text in repr(call)] == []
 
 
-@cases((Keeping(off=True), {}), (Keeping(), {"K_REVISION": ""}))
+@cases((HistorySettings(off=True), {}), (HistorySettings(), {"K_REVISION": ""}))
 def test_nothing_is_kept_unless_the_platform_wants_it(keeping, variables, kept):
     assert kept([ORDER], keeping, **variables) == []
 

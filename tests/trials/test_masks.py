@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from runtimes.python.wrapper.text_search import Replacer
 from tests.trials.test_kept_calls import ORDER
 
@@ -20,7 +20,7 @@ def mask(request, workbench):
 
     def stored(*values):
         events = [{**ORDER, "extra": each} for each in values]
-        calls = workbench.kept(request.param, events, Keeping(mask=("mail",)))
+        calls = workbench.kept(request.param, events, HistorySettings(mask=("mail",)))
         return [json.loads(call.sample["body"])["extra"] for call in calls]
 
     return stored

@@ -16,7 +16,7 @@ from automation.events.model import FunctionId
 from automation.functions.pods import INVOCATION_RECORD_SUFFIX
 from automation.runs.calls import InvocationRecord, PodInvocationBuffer, merge_invocations
 from automation.trial_watcher import replay_request
-from components.manifests.kept_calls import MASKED, VARIABLE, Keeping
+from components.manifests.kept_calls import MASKED, VARIABLE, HistorySettings
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains
@@ -67,7 +67,7 @@ class Workbench:
         return self._runtime(name).start_folder(source, usual | variables)
 
     def kept(
-        self, name: str, events: Sequence[Any], keeping: Keeping, **variables: str
+        self, name: str, events: Sequence[Any], keeping: HistorySettings, **variables: str
     ) -> list[InvocationRecord]:
         """Call a function with events, and return what it keeps of that, the oldest first."""
         said = {"K_REVISION": "r", **keeping.variables(["KEY"]), **variables}
@@ -86,7 +86,7 @@ class Workbench:
                 if one.endswith(INVOCATION_RECORD_SUFFIX)
             ),
         )
-        found = merge_invocations(told.invocations(), Keeping(), datetime.datetime.now(datetime.UTC))
+        found = merge_invocations(told.invocations(), HistorySettings(), datetime.datetime.now(datetime.UTC))
         return sorted(found, key=lambda call: int(call.event.id[1:]))
 
     def report(self, name: str, calls: Sequence[InvocationRecord], change: Change = ()) -> dict[str, Any]:

@@ -17,19 +17,19 @@ WARNING: Final = "warning"
 NAME: Final = "{{ or $labels.name $labels.function }}"
 """The function that an alert is about."""
 GET: Final = "kn-lambda {{ if $labels.name }}describe {{ $labels.name }}{{ else }}ls{{ end }}"
-"""The command that tells what is wrong with it."""
+"""The command that shows what is wrong with that function."""
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
 def as_list(generator: Callable[_P, Iterator[_T]]) -> Callable[_P, list[_T]]:
-    """Have a generator return a list: programs of others add to it, and read it more than once."""
+    """Make a generator return a list, which external callers can extend and read repeatedly."""
 
     @functools.wraps(generator)
-    def listed(*arguments: _P.args, **named: _P.kwargs) -> list[_T]:
-        return list(generator(*arguments, **named))
+    def wrapper(*arguments: _P.args, **kwargs: _P.kwargs) -> list[_T]:
+        return list(generator(*arguments, **kwargs))
 
-    return listed
+    return wrapper
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,7 +45,7 @@ class Alert:
     summary: str
     """What is wrong, with Prometheus' templates."""
     command: str = ""
-    """What to run first. It changes nothing, and works as it is pasted."""
+    """The first command to run. It is read-only and works when pasted unchanged."""
 
     def rule(self, scope: Scope) -> Manifest:
         """Return the rule in prometheus-operator's form."""
@@ -59,7 +59,7 @@ class Alert:
                 "environment": scope.environment,
             },
             "annotations": {
-                # In one text, as pagers show little else.
+                # Include the command in the summary, because pagers show little else.
                 "summary": f"{self.summary} Next: {self.command}" if self.command else self.summary,
                 "runbook_url": f"{scope.runbook}#{self.name.lower()}",
             },

@@ -28,7 +28,7 @@ FUNCTION_PORT: Final = "user-port"
 
 SERVICE_INTERVAL: Final = "30s"
 FUNCTION_INTERVAL: Final = "15s"
-"""Scrape interval of functions (contract, section 6)."""
+"""Scrape interval of functions."""
 
 FUNCTION_METRICS: Final = "knative_lambda_function_"
 """Prefix of functions' metrics."""
@@ -105,7 +105,7 @@ _NAME: Final = {
     "separator": "/",
     "targetLabel": "name",
 }
-"""The function's name for people, by which alerts tell what to ask `kn-lambda`."""
+"""The function's display name, which alerts use in `kn-lambda` commands."""
 
 _REVISION: Final = {
     "sourceLabels": ["__meta_kubernetes_pod_label_serving_knative_dev_revision"],

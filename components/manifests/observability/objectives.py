@@ -1,12 +1,12 @@
 """Service level objectives, and alerts on the burn rate of their error budgets.
 
-An alert fires when both a long and a short window exceed the burn rate: the long one shows that it
-matters, the short one that it continues (sre.google/workbook/alerting-on-slos, "Multiwindow,
-Multi-Burn-Rate Alerts"). A plain threshold on the error rate pages for short peaks, or misses a slow
-burn.
+An alert fires when both a long and a short window exceed the burn rate. The long one shows that the problem
+matters, and the short one that it continues (sre.google/workbook/alerting-on-slos, "Multiwindow,
+Multi-Burn-Rate Alerts"). A plain threshold on the error rate pages for short peaks, or misses a slow burn.
 
-Critical is when an hour uses up 2 % of the budget, or six hours 5 %; warning when a day uses up 10 %, or
-three days use it as fast as it comes. Both need ten requests at least, and end when the trouble does.
+An alert is critical if one hour uses 2 % of the budget, or six hours use 5 %. It is a warning if one day uses
+10 %, or the burn rate over three days exceeds 1. Both need at least ten requests, and resolve when the errors
+stop.
 """
 
 from collections.abc import Callable, Iterator
@@ -16,7 +16,7 @@ from typing import Final
 
 from components.manifests.metadata import Manifest
 from components.manifests.observability.alert import CRITICAL, WARNING, Alert, as_list
-from components.manifests.observability.alerts.builds import USERS_FAULTS
+from components.manifests.observability.alerts.builds import USER_ERROR_REASONS
 from components.manifests.observability.alerts.functions import CALLS, FAILED_CALLS, several_fail
 from components.manifests.observability.promql import (
     ACCEPTED,
@@ -26,7 +26,7 @@ from components.manifests.observability.promql import (
     Scope,
     bound,
     increase,
-    increase_since_birth,
+    increase_from_zero,
     selector,
 )
 
@@ -39,7 +39,7 @@ PERIOD: Final = "30d"
 BUDGET: Final = "knative_lambda:slo_errors:budget"
 """Name of the recorded error budget."""
 
-_FEW: Final = 10
+_MIN_REQUESTS: Final = 10
 """Minimum number of requests in the guard window. With less, one failure of two would fire an alert."""
 
 
@@ -85,7 +85,7 @@ class Objective:
     command: str = ""
     """What to run first when its alerts fire."""
     is_widespread: Callable[[str], str] | None = None
-    """Returns a condition for a window. What fails for one function alone has alerts that name it."""
+    """Returns a condition for a window. Failures of a single function have their own alerts."""
 
     @property
     def budget(self) -> float:
@@ -95,39 +95,39 @@ class Objective:
 
 @as_list
 def objectives(scope: Scope) -> Iterator[Objective]:
-    """Return the objectives (contract, section 6). Failures in the code of a build's author do not count."""
+    """Return the objectives. Build failures caused by the function's code do not count."""
     yield Objective(
         name="events-availability",
         alert="EventsAvailabilityBudgetBurn",
         title="Events are processed successfully",
         percent=scope.availability_percent,
-        failed=_counted(scope.service(EVENTS, FAILED)),
-        all=_counted(scope.service(EVENTS, ACCEPTED)),
+        failed=_increase_by_window(scope.service(EVENTS, FAILED)),
+        all=_increase_by_window(scope.service(EVENTS, ACCEPTED)),
         command=scope.log(),
         is_widespread=scope.several_fail,
     )
     seconds = "knative_lambda_event_processing_time_seconds"
-    within = _counted(scope.service(f"{seconds}_bucket", OWN_TIME, bound(3)))
-    every = _counted(scope.service(f"{seconds}_count", OWN_TIME))
+    within = _increase_by_window(scope.service(f"{seconds}_bucket", OWN_TIME, bound(3)))
+    totals = _increase_by_window(scope.service(f"{seconds}_count", OWN_TIME))
     yield Objective(
         name="events-latency",
         alert="EventsLatencyBudgetBurn",
         title="Events receive a response within 3 s",
         percent=95,
-        failed={window: f"{every[window]} - {within[window]}" for window in WINDOWS},
-        all=every,
+        failed={window: f"{totals[window]} - {within[window]}" for window in WINDOWS},
+        all=totals,
         command="kn-lambda doctor",
     )
-    theirs = "|".join(USERS_FAULTS)
-    users = _counted(scope.service("build_failures_total", f'reason=~"{theirs}"'))
-    ended = _counted(scope.service("builds_total"))
+    user_reasons = "|".join(USER_ERROR_REASONS)
+    user_failures = _increase_by_window(scope.service("build_failures_total", f'reason=~"{user_reasons}"'))
+    ended = _increase_by_window(scope.service("builds_total"))
     yield Objective(
         name="builds",
         alert="BuildsBudgetBurn",
         title="Builds succeed (excluding errors in function code)",
         percent=95,
-        failed=_counted(scope.service("build_failures_total", f'reason!~"{theirs}"')),
-        all={window: f"{ended[window]} - {users[window]}" for window in WINDOWS},
+        failed=_increase_by_window(scope.service("build_failures_total", f'reason!~"{user_reasons}"')),
+        all={window: f"{ended[window]} - {user_failures[window]}" for window in WINDOWS},
         command="kn-lambda build ls",
     )
     yield Objective(
@@ -135,18 +135,18 @@ def objectives(scope: Scope) -> Iterator[Objective]:
         alert="FunctionsBudgetBurn",
         title="Function invocations succeed",
         percent=99,
-        failed=_summed(scope.ours(CALLS, FAILED_CALLS)),
-        all=_summed(scope.ours(CALLS)),
+        failed=_sum_by_window(scope.ours(CALLS, FAILED_CALLS)),
+        all=_sum_by_window(scope.ours(CALLS)),
         command="kn-lambda ls",
         is_widespread=partial(several_fail, scope),
     )
 
 
-def _counted(series: str) -> dict[str, str]:
+def _increase_by_window(series: str) -> dict[str, str]:
     return {window: increase(series, window, "namespace") for window in WINDOWS}
 
 
-def _summed(recorded: str) -> dict[str, str]:
+def _sum_by_window(recorded: str) -> dict[str, str]:
     """Return the sum of a series that is recorded every five minutes."""
     over = {window: f"sum_over_time({recorded}[{window}:5m])" for window in WINDOWS} | {"5m": recorded}
     return {window: f"sum by (namespace) ({series})" for window, series in over.items()}
@@ -163,9 +163,9 @@ def requests(window: str) -> str:
 
 
 def calls_rule(scope: Scope) -> Manifest:
-    """Return the rule that records the calls of functions, because instances are short-lived."""
+    """Return the rule that records functions' invocations, because instances are short-lived."""
     calls = scope.ours("knative_lambda_function_invocations_total")
-    return {"record": CALLS, "expr": increase_since_birth(calls, "5m", "namespace", "function", "status")}
+    return {"record": CALLS, "expr": increase_from_zero(calls, "5m", "namespace", "function", "status")}
 
 
 @as_list
@@ -191,13 +191,13 @@ def burn_alerts(scope: Scope, objective: Objective) -> Iterator[Alert]:
 
     for urgency in URGENCIES:
         burning = " or ".join(
-            f"({exceeds(one, one.long)} and {exceeds(one, one.short)})" for one in urgency.burns
+            f"({exceeds(burn, burn.long)} and {exceeds(burn, burn.short)})" for burn in urgency.burns
         )
         if objective.is_widespread:
             burning = f"({burning}) and on () {objective.is_widespread(urgency.burns[0].short)}"
         yield Alert(
             name=objective.alert,
-            when=f"({burning}) and {scope.ours(requests(urgency.guard), slo)} >= {_FEW}",
+            when=f"({burning}) and {scope.ours(requests(urgency.guard), slo)} >= {_MIN_REQUESTS}",
             lasts="2m" if urgency.severity == CRITICAL else "15m",
             severity=urgency.severity,
             summary=f'The objective "{objective.title}" is at risk: the error rate is '

@@ -15,10 +15,10 @@ RULES = "knative-lambda"
 
 def alerts(scope: Scope) -> list[Alert]:
     """Return all alerts of an environment."""
-    found = [alert for part in (service, builds, delivery, functions) for alert in part.alerts(scope)]
+    all_alerts = [alert for part in (service, builds, delivery, functions) for alert in part.alerts(scope)]
     for objective in objectives.objectives(scope):
-        found += objectives.burn_alerts(scope, objective)
-    return found
+        all_alerts += objectives.burn_alerts(scope, objective)
+    return all_alerts
 
 
 def groups(scope: Scope) -> list[Manifest]:
@@ -26,10 +26,10 @@ def groups(scope: Scope) -> list[Manifest]:
     recorded: list[Manifest] = [objectives.calls_rule(scope)]
     for objective in objectives.objectives(scope):
         recorded += objectives.recordings(scope, objective)
-    watched = [alert.rule(scope) for alert in alerts(scope)]
+    alert_rules = [alert.rule(scope) for alert in alerts(scope)]
     return [
         {"name": f"{scope.namespace}.objectives", "interval": "1m", "rules": recorded},
-        {"name": f"{scope.namespace}.alerts", "interval": "30s", "rules": watched},
+        {"name": f"{scope.namespace}.alerts", "interval": "30s", "rules": alert_rules},
     ]
 
 

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.rabbitmq_topology import HANDED_ON
+from components.manifests.rabbitmq_topology import FORWARDING_QUEUES
 
 SERVICE_JOB: Final = "knative-lambda-builder"
 """The automation service's Service. Prometheus uses its name as `job`."""
@@ -46,7 +46,7 @@ EVENTS: Final = "knative_lambda_events_total"
 EVENT_SECONDS: Final = "knative_lambda_event_processing_time_seconds_bucket"
 
 OWN_TIME: Final = 'event_type!="io.knative.lambda.invoke.sync"'
-"""Selects events whose time is the platform's: the answer to a direct call takes as long as its function."""
+"""Selects events whose latency is the platform's. A synchronous invocation takes as long as its function."""
 
 CONTAINERS: Final = 'container!=""'
 """Selects the usage of containers, without the pod's own sum (cAdvisor)."""
@@ -73,7 +73,7 @@ class Scope:
     consumer: bool = False
     """Whether the platform's consumer replaces Knative Eventing."""
     dead_letter_handler: bool = True
-    """Whether the platform's own program takes dead letters."""
+    """Whether the platform's own handler receives dead letters."""
     runbook: str = "docs/operations.md"
     """File or URL of the runbook page. Its headings are the alerts' names."""
 
@@ -101,20 +101,22 @@ class Scope:
         return f"kubectl -n {self.namespace} {arguments}"
 
     def pods(self, component: str) -> str:
-        """Return the command that shows a part's pods, and how many there are to be."""
+        """Return the command that shows a component's pods and desired replicas."""
         return self.kubectl(f"get deployments,pods -l app.kubernetes.io/component={component}")
 
     def log(self, text: str = '"error"') -> str:
-        """Return the command that shows the service's lines with a text; without one its errors."""
+        """Return the command that searches the control plane's logs, by default for errors."""
         lines = self.kubectl("logs --tail=-1 -l app.kubernetes.io/component=service")
         return f"{lines} | grep '{text}'"
 
     def several_fail(self, window: str = "") -> str:
-        """Return a condition: events fail, or did so in a window, and not those of one function alone."""
-        failing, nobodys = self.service(FAILING), self.service(FAILING, 'function=""')
+        """Return a condition: events of more than one function are failing, or failed in a window."""
+        failing, without_function = self.service(FAILING), self.service(FAILING, 'function=""')
         if window:
-            failing, nobodys = (f"max_over_time({each}[{window}])" for each in (failing, nobodys))
-        return f"({several(failing)} or max({nobodys}) > 1)"
+            failing, without_function = (
+                f"max_over_time({series}[{window}])" for series in (failing, without_function)
+            )
+        return f"({affects_several_functions(failing)} or max({without_function}) > 1)"
 
     @property
     def consumed_queues(self) -> str:
@@ -123,8 +125,8 @@ class Scope:
 
     @property
     def trigger_queues(self) -> str:
-        """Regular expression of the queues with events to deliver; RabbitMQ itself hands on those of some."""
-        return "|".join((self.consumed_queues, *HANDED_ON))
+        """Regular expression of the queues with events to deliver, including forwarding queues."""
+        return "|".join((self.consumed_queues, *FORWARDING_QUEUES))
 
     @property
     def poison_queue(self) -> str:
@@ -138,7 +140,7 @@ class Scope:
 
     @property
     def _undelivered(self) -> str:
-        """The Broker's dead letter queue, which drops events that no handler takes within a minute."""
+        """The Broker's dead-letter queue, which drops events that no handler accepts within a minute."""
         return re.escape(f"b.{self.namespace}."[:31]) + ".+"
 
 
@@ -172,34 +174,38 @@ def share(part: str, whole: str) -> str:
     return f"{part} / ({whole} > 0)"
 
 
-def often(failed: str, every: str, window: str, *by: str, above: float, few: int) -> str:
-    """Return a condition: the failure rate exceeds `above`, with at least `few` failures."""
-    part = share(rate(failed, window, *by), rate(every, window, *by))
-    return f"{part} > {above:g} and {increase(failed, window, *by)} >= {few}"
+def failure_rate_above(
+    failed: str, requests: str, window: str, *by: str, above: float, min_failures: int
+) -> str:
+    """Return a condition: the failure rate exceeds `above`, with at least `min_failures` failures."""
+    part = share(rate(failed, window, *by), rate(requests, window, *by))
+    return f"{part} > {above:g} and {increase(failed, window, *by)} >= {min_failures}"
 
 
-def several(series: str) -> str:
+def affects_several_functions(series: str) -> str:
     """Return a condition: there are such series of more than one function."""
     return f"count(count by (function) ({series})) > 1"
 
 
-def slow(scope: Scope, types: str, window: str, *, seconds: int, few: int) -> str:
-    """Return a condition: the slowest 5 % of some events, `few` at least, take longer than `seconds`."""
+def p95_above(scope: Scope, types: str, window: str, *, seconds: int, min_events: int) -> str:
+    """Return a condition: p95 latency exceeds `seconds`, with at least `min_events` slow events."""
     name = EVENT_SECONDS
-    every, within = (increase(scope.service(name, types, le), window) for le in ('le="+Inf"', bound(seconds)))
-    return f"{quantile(0.95, scope.service(name, types), window)} > {seconds} and {every} - {within} >= {few}"
+    all_events, within = (
+        increase(scope.service(name, types, le), window) for le in ('le="+Inf"', bound(seconds))
+    )
+    return f"{quantile(0.95, scope.service(name, types), window)} > {seconds} and {all_events} - {within} >= {min_events}"
 
 
-def missing(label: str, wanted: Mapping[str, str]) -> str:
+def missing(label: str, expressions: Mapping[str, str]) -> str:
     """Return a result for each expression that has none, with its name as a label."""
     return " or ".join(
-        f'label_replace(absent(count({found})), "{label}", "{name}", "", "")'
-        for name, found in wanted.items()
+        f'label_replace(absent(count({expression})), "{label}", "{name}", "", "")'
+        for name, expression in expressions.items()
     )
 
 
-def extracted(expression: str, label: str, pattern: str) -> str:
-    """Return series of queues with a further label: the group of a regular expression of their names."""
+def with_label_from_queue(expression: str, label: str, pattern: str) -> str:
+    """Add a label to queue series, from a regular expression group of the queue's name."""
     return f'label_replace({expression}, "{label}", "$1", "queue", "{_quoted(pattern)}")'
 
 
@@ -208,14 +214,14 @@ def quantile(level: float, buckets: str, window: str, *by: str) -> str:
     return f"histogram_quantile({level:g}, {rate(buckets, window, 'le', *by)})"
 
 
-def increase_since_birth(series: str, window: str, *by: str) -> str:
+def increase_from_zero(series: str, window: str, *by: str) -> str:
     """Return the increase of counters whose instance may live for only seconds.
 
     `increase` starts at the first scraped value. It would miss a function that starts, is called and
     ends between two scrapes. Restarts within a pod may hide some growth.
     """
-    most, before = f"max_over_time({series}[{window}])", f"{series} offset {window}"
-    return total(f"clamp_min({most} - ({before} or {most} * 0), 0)", *by)
+    peak, before = f"max_over_time({series}[{window}])", f"{series} offset {window}"
+    return total(f"clamp_min({peak} - ({before} or {peak} * 0), 0)", *by)
 
 
 def bound(seconds: int) -> str:

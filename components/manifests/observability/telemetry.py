@@ -1,8 +1,7 @@
 """Environment variables of OpenTelemetry SDKs: collector, service name and sampling.
 
-Names and values are defined by OpenTelemetry (configuration/sdk-environment-variables.md and
-protocol/exporter.md), resource attributes by the platform contract, section 6. Metrics are scraped and
-logs are read from standard output, so their exporters are off.
+OpenTelemetry defines the names and values (configuration/sdk-environment-variables.md and
+protocol/exporter.md). Metrics are scraped and logs are read from standard output, so their exporters are off.
 """
 
 from collections.abc import Mapping
@@ -51,7 +50,7 @@ def of_function(
     """Return a function's variables. Knative does not allow references to fields of the pod."""
     if not endpoint:
         return {}
-    known = {
+    attributes = {
         "service.namespace": "knative-lambda",
         "deployment.environment": environment,
         "k8s.namespace.name": namespace,
@@ -66,7 +65,7 @@ def of_function(
         "OTEL_PROPAGATORS": "tracecontext,baggage",
         "OTEL_TRACES_SAMPLER": "parentbased_traceidratio",
         "OTEL_TRACES_SAMPLER_ARG": f"{trace_ratio:g}",
-        _ATTRIBUTES: ",".join(f"{name}={quote(value, safe='')}" for name, value in known.items()),
+        _ATTRIBUTES: ",".join(f"{name}={quote(value, safe='')}" for name, value in attributes.items()),
     }
 
 

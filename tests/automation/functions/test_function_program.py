@@ -77,7 +77,7 @@ def test_the_platforms_own_variables_win_over_recorded_ones(name, usually, in_du
 def test_functions_that_call_others_are_told_where(connection, env, address):
     made = args(connections=(connection,), env=env)
     assert dict(made.variables).get("FUNCTIONS_URL") == address
-    assert function_connections.named(pod_labels(made)) == [connection]
+    assert function_connections.names_from_labels(pod_labels(made)) == [connection]
 
 
 def unscheduled(reason, message):

@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.parser import parse
 from automation.functions.state import TrialEnded
 from automation.functions.verdicts import Verdict, group_findings
-from components.manifests.kept_calls import Keeping
+from components.manifests.kept_calls import HistorySettings
 from components.settings.approval_rules import GateSettings
 from tests.automation.tables import cases
 
@@ -116,7 +116,7 @@ def test_a_setting_that_left_function_yaml_in_a_held_change_is_removed_later(run
     assert "MODE" not in variables(running)
 
 
-RECORDED = dataclasses.replace(GOOD, calls=Keeping(mask=("mail",), requests=True))
+RECORDED = dataclasses.replace(GOOD, calls=HistorySettings(mask=("mail",), requests=True))
 WEB_APP = {"app.py": b"from flask import Flask\napp = Flask(__name__)\n", "requirements.txt": b"flask\n"}
 
 
@@ -135,9 +135,12 @@ def gated(world):
 @cases(
     (changed(http=True), "replay tests do not support web functions"),
     (changed(durable=Durable()), "replay tests do not support durable functions; use"),
-    (changed(calls=Keeping(off=True)), "its invocation history is deleted"),
-    (changed(calls=Keeping(mask=("mail",))), "its outgoing requests are no longer recorded"),
-    (changed(calls=Keeping(mask=("iban",), requests=True)) | {"image": IMAGE}, "a new mask deletes the data"),
+    (changed(calls=HistorySettings(off=True)), "its invocation history is deleted"),
+    (changed(calls=HistorySettings(mask=("mail",))), "its outgoing requests are no longer recorded"),
+    (
+        changed(calls=HistorySettings(mask=("iban",), requests=True)) | {"image": IMAGE},
+        "a new mask deletes the data",
+    ),
     (
         {"code": WEB_APP, "language": "python", "handler": "", "said": frozenset()},
         "replay tests do not support web functions",
@@ -184,4 +187,4 @@ def test_a_function_that_was_untestable_before_passes_the_gate(world):
 
 
 def test_removing_a_mask_needs_no_approval(gated):
-    assert gated.specify(**changed(calls=Keeping(requests=True))).status == "held"
+    assert gated.specify(**changed(calls=HistorySettings(requests=True))).status == "held"

@@ -207,26 +207,28 @@ def event_of(job):
 
 def test_the_next_try_is_a_job_that_waits_its_turn_has_the_connections_and_tells_of_itself():
     first = job_run.job(replace(RUN, function=replace(FUNCTION, connections=("orders-db",))))
-    again = job_run.again(first, "run-2")
+    again = job_run.retry_job(first, "run-2")
     that(again["metadata"]).has('{name: run-2, annotations build.notifi.network/try: "2"}')
     assert again["spec"]["suspend"] is True
     that(event_of(again)).has("data metadata: {retryCount: 1}")
     for job in (first, again):
-        assert function_connections.named(job["spec"]["template"]["metadata"]["labels"]) == ["orders-db"]
+        assert function_connections.names_from_labels(job["spec"]["template"]["metadata"]["labels"]) == [
+            "orders-db"
+        ]
 
 
 @pytest.mark.parametrize("letter", "aéжשعกあ中한😀$")
 def test_each_try_begins_with_the_largest_event_of_each_script(letter):
     payload = letter * (MAX_PAYLOAD_BYTES // len(letter.encode()))
     first = job_run.job(replace(RUN, event=json.dumps({"data": {"payload": payload}}, ensure_ascii=False)))
-    for job in (first, job_run.again(first, "run-2")):
+    for job in (first, job_run.retry_job(first, "run-2")):
         seen = subprocess.check_output(["/usr/bin/printenv", "CALL"], env={"CALL": event_of(job)})
         assert json.loads(seen)["data"]["payload"] == payload
 
 
 def test_half_a_character_survives_the_next_try():
     first = job_run.job(replace(RUN, event='{"data": {"payload": "\\ud83d"}}'))
-    assert json.loads(event_of(job_run.again(first, "run-2")).encode())["data"]["payload"] == "\ud83d"
+    assert json.loads(event_of(job_run.retry_job(first, "run-2")).encode())["data"]["payload"] == "\ud83d"
 
 
 @given(st.text("$$$()({}ABaz\\ \n'\"%é😀", min_size=1))

@@ -6,7 +6,7 @@ import pytest
 
 from components import component_args
 from components.manifests import function_connections
-from components.manifests.function_connections import Connection, NoPods, behind
+from components.manifests.function_connections import Connection, NoPods, service_backends
 from components.manifests.mesh import MESHES
 from components.manifests.metadata import function_labels, platform_labels
 from components.manifests.network_policies import network_policies
@@ -377,7 +377,10 @@ SELECTOR = {"app": "postgres"}
     ],
 )
 def test_policies_get_the_port_of_the_pods(ports, port):
-    assert behind(DATABASE, {"selector": SELECTOR, "ports": ports}) == {"labels": SELECTOR, "port": port}
+    assert service_backends(DATABASE, {"selector": SELECTOR, "ports": ports}) == {
+        "labels": SELECTOR,
+        "port": port,
+    }
 
 
 @pytest.mark.parametrize(
@@ -394,7 +397,7 @@ def test_policies_get_the_port_of_the_pods(ports, port):
 def test_a_service_that_no_policy_can_open_is_refused(spec, told):
     what = "orders-db refers to the Service postgres in the namespace data"
     with pytest.raises(NoPods, match=f"{what}.*{told}"):
-        behind(DATABASE, spec)
+        service_backends(DATABASE, spec)
 
 
 def test_with_cilium_only_dns_and_the_api_server_are_reached_on_nodes():

@@ -11,11 +11,11 @@ from components.manifests.observability.promql import (
     FAILED,
     FAILING,
     Scope,
+    affects_several_functions,
+    failure_rate_above,
     increase,
-    often,
+    p95_above,
     quantile,
-    several,
-    slow,
 )
 
 START_TYPES: Final = (
@@ -25,22 +25,22 @@ START_TYPES: Final = (
 """Events that ask for a build or a deployment. `kn-lambda deploy` sends the last one."""
 DONE_TYPES: Final = r"network.notifi.lambda.build.complete|io.knative.lambda.lifecycle.build.completed"
 
-USERS_FAULTS: Final = ("dockerfile", "dependency_install")
+USER_ERROR_REASONS: Final = ("dockerfile", "dependency_install")
 """Failure reasons in the code or dependencies of the build's author."""
 
 _OUT_OF_MEMORY: Final = 'reason="oom"'
 _STUCK_SECONDS: Final = 20 * 60
-_FEW: Final = 3
+_MIN_FAILURES: Final = 3
 
 
 @as_list
 def alerts(scope: Scope) -> Iterator[Alert]:
     """Return the alerts, most severe first."""
-    theirs = f'reason!~"{"|".join(USERS_FAULTS)}"'
-    failed, ended = scope.service("build_failures_total", theirs), scope.service("builds_total")
+    not_user_error = f'reason!~"{"|".join(USER_ERROR_REASONS)}"'
+    failed, ended = scope.service("build_failures_total", not_user_error), scope.service("builds_total")
     yield Alert(
         name="BuildFailureRateHigh",
-        when=often(failed, ended, "15m", above=0.1, few=_FEW),
+        when=failure_rate_above(failed, ended, "15m", above=0.1, min_failures=_MIN_FAILURES),
         lasts="5m",
         severity=CRITICAL,
         summary="{{ $value | humanizePercentage }} of builds are failing for reasons other than their code.",
@@ -88,7 +88,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     )
     yield Alert(
         name="BuildContextSlow",
-        when=slow(scope, starts, "15m", seconds=15, few=_FEW),
+        when=p95_above(scope, starts, "15m", seconds=15, min_events=_MIN_FAILURES),
         lasts="5m",
         summary="The 95th percentile of the time to start a build is {{ $value | humanizeDuration }}.",
         command="kn-lambda doctor",
@@ -104,6 +104,6 @@ def alerts(scope: Scope) -> Iterator[Alert]:
 
 
 def _failing(scope: Scope, types: str) -> str:
-    failed, answered = scope.service(EVENTS, types, FAILED), scope.service(EVENTS, types, ACCEPTED)
-    is_widespread = several(scope.service(FAILING, types))
-    return f"{often(failed, answered, '15m', above=0.05, few=_FEW)} and on () {is_widespread}"
+    failed, accepted = scope.service(EVENTS, types, FAILED), scope.service(EVENTS, types, ACCEPTED)
+    is_widespread = affects_several_functions(scope.service(FAILING, types))
+    return f"{failure_rate_above(failed, accepted, '15m', above=0.05, min_failures=_MIN_FAILURES)} and on () {is_widespread}"

@@ -8,10 +8,10 @@ from components.manifests.observability.promql import (
     CONSUMER_JOB,
     DEAD_LETTERS_JOB,
     Scope,
-    extracted,
     increase,
     missing,
     selector,
+    with_label_from_queue,
 )
 from components.naming import FUNCTION
 
@@ -19,9 +19,9 @@ DEPTH = "rabbitmq_detailed_queue_messages"
 CONSUMERS = "rabbitmq_detailed_queue_consumers"
 
 BACKLOGS = ((CRITICAL, 1000, "5m"), (WARNING, 100, "10m"))
-"""Severity of more than so many events that wait in a queue for so long."""
+"""Backlog thresholds as (severity, queued events, duration)."""
 
-_LETTERS = "kn-lambda dlq ls"
+_LIST_DEAD_LETTERS = "kn-lambda dlq ls"
 
 
 def dead_letters(scope: Scope) -> str:
@@ -30,22 +30,22 @@ def dead_letters(scope: Scope) -> str:
 
 
 def nodes(scope: Scope) -> str:
-    """Return RabbitMQ's nodes that answer. The operator names the job after the cluster."""
+    """Return the RabbitMQ nodes that are up. The operator names the job after the cluster."""
     return (
         selector("up", f'namespace="{scope.rabbitmq_namespace}"', f'job="{scope.rabbitmq_cluster}"') + " == 1"
     )
 
 
-def waiting(scope: Scope) -> str:
-    """Return the events that wait, by `queue`, and by `function` if the queue is a function's.
+def queued_events(scope: Scope) -> str:
+    """Return the queued events by `queue`, and by `function` for a function's queue.
 
-    A Broker that was replaced leaves its queues behind. They are known by another one of the same Trigger,
-    which has the consumer.
+    A replaced Broker leaves its queues behind. They are excluded if another queue of the same Trigger has a
+    consumer.
     """
-    consumers = extracted(_consumers(scope), "trigger", r"(.+)\.[^.]+")
+    consumers = with_label_from_queue(_consumers(scope), "trigger", r"(.+)\.[^.]+")
     replaced = f"({consumers} == 0 and on (trigger) {consumers} > 0)"
     depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)}) unless on (queue) {replaced}"
-    return extracted(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
+    return with_label_from_queue(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
 
 
 def _consumers(scope: Scope) -> str:
@@ -55,7 +55,7 @@ def _consumers(scope: Scope) -> str:
 @as_list
 def alerts(scope: Scope) -> Iterator[Alert]:
     """Return the alerts."""
-    # The other alerts here are silent without RabbitMQ's metrics. A single node is back within two minutes.
+    # The other alerts here cannot fire without RabbitMQ's metrics. A single node restarts within two minutes.
     yield Alert(
         name="RabbitMQDown",
         when=f"absent({nodes(scope)})",
@@ -69,18 +69,18 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         **({"dead-letters": DEAD_LETTERS_JOB} if scope.dead_letter_handler else {}),
         **({"consumer": CONSUMER_JOB} if scope.consumer else {}),
     }
-    answering = {part: scope.ours("up", f'job="{job}"') + " == 1" for part, job in jobs.items()}
+    up = {part: scope.ours("up", f'job="{job}"') + " == 1" for part, job in jobs.items()}
     if jobs:
         yield Alert(
             name="DeliveryPartDown",
-            when=missing("component", answering),
+            when=missing("component", up),
             lasts="2m",
             severity=CRITICAL,
             summary="Prometheus cannot scrape any pod of {{ $labels.component }}. Events sent to it may "
             "be lost.",
             command=scope.pods("{{ $labels.component }}"),
         )
-    events, broken = waiting(scope), scope.service("knative_lambda_broken_functions")
+    events, broken = queued_events(scope), scope.service("knative_lambda_broken_functions")
     pods = scope.kubectl("get pods" if scope.consumer else "get triggers,pods")
     yield Alert(
         name="RabbitMQNoConsumers",
@@ -91,11 +91,11 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         summary="Queue {{ $labels.queue }} has no consumer, and {{ $value }} events are waiting.",
         command=pods,
     )
-    for severity, most, lasts in BACKLOGS:
+    for severity, threshold, lasts in BACKLOGS:
         yield Alert(
             name="RabbitMQQueueBacklog",
-            # Keeps those without a function: the others have FunctionBacklog.
-            when=f"{events} > {most} and on (function) vector(1)",
+            # Only queues without a function. The others have FunctionBacklog.
+            when=f"{events} > {threshold} and on (function) vector(1)",
             lasts=lasts,
             severity=severity,
             summary="{{ $value }} events are waiting in queue {{ $labels.queue }}.",
@@ -108,7 +108,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="5m",
         severity=CRITICAL,
         summary="{{ $value | humanize }} events per second are being dead-lettered.",
-        command=_LETTERS,
+        command=_LIST_DEAD_LETTERS,
     )
     depth = dead_letters(scope)
     yield Alert(
@@ -117,7 +117,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="10m",
         severity=CRITICAL,
         summary="{{ $value }} events are in the dead-letter queue.",
-        command=_LETTERS,
+        command=_LIST_DEAD_LETTERS,
     )
     yield Alert(
         name="DeadLettersTooOld",
@@ -125,31 +125,31 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="60m",
         summary="The dead-letter queue has not been empty for an hour, which is the longest that a dead "
         "letter should wait.",
-        command=_LETTERS,
+        command=_LIST_DEAD_LETTERS,
     )
     yield Alert(
         name="DeadLettersPoison",
         when=f"max({scope.broker(DEPTH, scope.poison_queue)}) > 0",
         lasts="1m",
         summary="{{ $value }} events failed on every replay and will not be retried again.",
-        command=f"{_LETTERS} --poison",
+        command=f"{_LIST_DEAD_LETTERS} --poison",
     )
     # For five failures in half an hour, or in the time of six passes if that is longer.
     minutes = max(30, scope.replay_seconds // 10)
-    refused = scope.handler("dlq_replay_failure_total")
-    held = scope.handler("dlq_replay_passes_total", 'outcome=~"held_back|failed"')
+    failed_replays = scope.handler("dlq_replay_failure_total")
+    failed_passes = scope.handler("dlq_replay_passes_total", 'outcome=~"held_back|failed"')
     yield Alert(
         name="DeadLetterReplaysFail",
-        when=f"{increase(refused, f'{minutes}m')} + {increase(held, f'{minutes}m')} >= 5",
+        when=f"{increase(failed_replays, f'{minutes}m')} + {increase(failed_passes, f'{minutes}m')} >= 5",
         lasts="5m",
         summary=f"{{{{ $value | humanize }}}} dead-letter replays or replay passes failed in the last "
         f"{minutes} minutes.",
-        command=_LETTERS,
+        command=_LIST_DEAD_LETTERS,
     )
     yield Alert(
         name="DeadLetterQueueNotEmpty",
         when=f"{depth} > 0",
         lasts="5m",
         summary="{{ $value }} events could not be delivered.",
-        command=_LETTERS,
+        command=_LIST_DEAD_LETTERS,
     )

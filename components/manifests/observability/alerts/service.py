@@ -14,20 +14,20 @@ from components.manifests.observability.promql import (
     REFUSED,
     SERVICE_PODS,
     Scope,
+    failure_rate_above,
     increase,
-    increase_since_birth,
+    increase_from_zero,
     missing,
-    often,
+    p95_above,
     rate,
     share,
-    slow,
     total,
 )
 
 _POST: Final = 'method="POST"'
-_FEW: Final = 5
+_MIN_FAILURES: Final = 5
 """Minimum number of failures for alerts on a failure rate. One failure of two events is no incident."""
-_TRIES: Final = 30
+_MIN_HTTP_ERRORS: Final = 30
 """More than the deliveries of one event in five minutes."""
 
 
@@ -53,18 +53,18 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         command=scope.log(),
     )
     requests, errors = "http_requests_total", "errors_total"
-    asked = scope.service(requests, 'path!~"/(health|ready|metrics).*"')
-    # Not by status: a direct call has that of its function.
-    ours = scope.service(errors, 'error_type="system_error"')
+    api_requests = scope.service(requests, 'path!~"/(health|ready|metrics).*"')
+    # Not by status, because a synchronous invocation returns its function's status.
+    system_errors = scope.service(errors, 'error_type="system_error"')
     yield Alert(
         name="HttpErrorRateHigh",
-        when=often(ours, asked, "5m", above=0.05, few=_TRIES),
+        when=failure_rate_above(system_errors, api_requests, "5m", above=0.05, min_failures=_MIN_HTTP_ERRORS),
         lasts="5m",
         summary="{{ $value | humanizePercentage }} of requests return a server error.",
         command=scope.log(),
     )
-    failed, answered = scope.service(EVENTS, FAILED), scope.service(EVENTS, ACCEPTED)
-    failing = often(failed, answered, "5m", "event_type", above=0.1, few=_FEW)
+    failed, accepted = scope.service(EVENTS, FAILED), scope.service(EVENTS, ACCEPTED)
+    failing = failure_rate_above(failed, accepted, "5m", "event_type", above=0.1, min_failures=_MIN_FAILURES)
     yield Alert(
         name="HighEventFailureRate",
         when=f"{failing} and on () {scope.several_fail()}",
@@ -84,7 +84,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     withheld = scope.service("knative_lambda_withheld_events_total", 'third_party="none"')
     yield Alert(
         name="EventsWithheld",
-        when=f"{increase_since_birth(withheld, '15m', 'event_type')} > 0",
+        when=f"{increase_from_zero(withheld, '15m', 'event_type')} > 0",
         lasts="0m",
         summary="{{ $value }} events of type {{ $labels.event_type }} were dropped because they have no "
         "thirdpartyid.",
@@ -109,7 +109,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     )
     yield Alert(
         name="EventProcessingSlow",
-        when=slow(scope, OWN_TIME, "5m", seconds=10, few=_FEW),
+        when=p95_above(scope, OWN_TIME, "5m", seconds=10, min_events=_MIN_FAILURES),
         lasts="5m",
         severity=CRITICAL,
         summary="The 95th percentile of event processing time is {{ $value | humanizeDuration }}.",
@@ -149,10 +149,10 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         "is not accepting events.",
         command=scope.log("failed to send an event"),
     )
-    given_up = scope.service("knative_lambda_outbox_events_total", 'outcome="refused"')
+    dropped = scope.service("knative_lambda_outbox_events_total", 'outcome="refused"')
     yield Alert(
         name="OutboxEventsRefused",
-        when=f"{increase(given_up, '15m', 'kind')} > 0",
+        when=f"{increase(dropped, '15m', 'kind')} > 0",
         lasts="0m",
         summary="{{ $value | humanize }} outgoing events of kind {{ $labels.kind }} were dropped because "
         "their sink rejected them.",
@@ -190,16 +190,16 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         "overwriting each other's function records.",
         command=scope.log("stacks use locks"),
     )
-    # For metrics of others without which alerts would be silent for ever.
+    # Without these external metrics, other alerts could never fire.
     cluster = {
         "kube-state-metrics": scope.ours("kube_pod_status_phase"),
         "the kubelet": scope.ours("container_memory_working_set_bytes", CONTAINERS),
     }
     queues = {"RabbitMQ's queues": scope.broker(delivery.DEPTH, scope.dead_letter_queues)}
-    of_rabbitmq = f"{missing('source', queues)} and on () {delivery.nodes(scope)}"
+    rabbitmq_missing = f"{missing('source', queues)} and on () {delivery.nodes(scope)}"
     yield Alert(
         name="MetricsMissing",
-        when=f"{missing('source', cluster)} or ({of_rabbitmq})",
+        when=f"{missing('source', cluster)} or ({rabbitmq_missing})",
         lasts="5m",
         summary="Prometheus has no metrics from {{ $labels.source }}. Alerts that depend on them cannot "
         "fire.",

@@ -26,7 +26,7 @@ def plan(scope: Scope) -> Dashboard:
     rows = (
         Row("Last 24 hours", _day(scope)),
         Row("Builds", _builds(scope)),
-        Row("Before and after the build", _around(scope)),
+        Row("Before and after the build", _before_and_after(scope)),
         Row("Pods", [usage(scope, BUILD_PODS, "container", width=12) for usage in (cores, memory)]),
         Row("Logs", logs(scope, BUILD_PODS, "build monitors")),
     )
@@ -36,33 +36,35 @@ def plan(scope: Scope) -> Dashboard:
 def _day(scope: Scope) -> Iterator[Panel]:
     ended = increase(scope.service("builds_total"), "1d")
     yield stat("Builds", ended, width=6)
-    good = share(increase(scope.service("builds_total", 'status="success"'), "1d"), ended)
-    yield stat("Successful", good, unit="percentunit", steps=(0.9, 0.95), good_above=True, width=6)
-    quick, aim = quantile(0.95, scope.service(_DURATION, 'status="success"'), "1d"), scope.build_seconds
-    yield stat("Build duration (p95)", quick, unit="s", steps=(aim, 2 * aim), width=6)
-    left = f"count({scope.ours('kube_job_status_failed', BUILD_JOBS)} > 0) or vector(0)"
-    yield stat("Remaining failed Jobs", left, steps=(5, 10), width=6)
+    success_rate = share(increase(scope.service("builds_total", 'status="success"'), "1d"), ended)
+    yield stat("Successful", success_rate, unit="percentunit", steps=(0.9, 0.95), good_above=True, width=6)
+    p95, target = quantile(0.95, scope.service(_DURATION, 'status="success"'), "1d"), scope.build_seconds
+    yield stat("Build duration (p95)", p95, unit="s", steps=(target, 2 * target), width=6)
+    failed_jobs = f"count({scope.ours('kube_job_status_failed', BUILD_JOBS)} > 0) or vector(0)"
+    yield stat("Remaining failed Jobs", failed_jobs, steps=(5, 10), width=6)
 
 
 def _builds(scope: Scope) -> Iterator[Panel]:
     ended = increase(scope.service("builds_total"), "1h", "status")
     yield graph("Finished builds per hour by status", {"{{status}}": ended}, stacked=True)
     failed = f"{increase(scope.service('build_failures_total'), '1h', 'reason')} > 0"
-    about = "The function's author must fix dockerfile and dependency_install failures."
-    yield graph("Failed builds per hour by reason", {"{{reason}}": failed}, about, stacked=True)
+    description = "The function's author must fix dockerfile and dependency_install failures."
+    yield graph("Failed builds per hour by reason", {"{{reason}}": failed}, description, stacked=True)
     durations = quantiles(scope.service(_DURATION), "1h", 0.5, 0.95)
     yield graph("Duration", durations, unit="s", steps=(scope.build_seconds,))
     running = f"sum({scope.ours('kube_job_status_active', BUILD_JOBS)}) or vector(0)"
     yield graph("Running", {"running": running, "limit": f"vector({scope.builds})"}, width=12)
-    asked = increase(scope.service("build_requests_total"), "1h", "status")
-    yield graph("Build requests per hour by status", {"{{status}}": asked}, stacked=True, width=12)
+    requests = increase(scope.service("build_requests_total"), "1h", "status")
+    yield graph("Build requests per hour by status", {"{{status}}": requests}, stacked=True, width=12)
 
 
-def _around(scope: Scope) -> Iterator[Panel]:
+def _before_and_after(scope: Scope) -> Iterator[Panel]:
     types = {"before": f'event_type=~"{START_TYPES}"', "after": f'event_type=~"{DONE_TYPES}"'}
-    before, after = (quantiles(scope.service(EVENT_SECONDS, each), NOW, 0.5, 0.95) for each in types.values())
-    about = "Time to read the code, create and store the build context, and apply the Job."
-    yield graph("Time from event to build Job", before, about, unit="s", steps=(15,))
+    before, after = (
+        quantiles(scope.service(EVENT_SECONDS, matcher), NOW, 0.5, 0.95) for matcher in types.values()
+    )
+    description = "Time to read the code, create and store the build context, and apply the Job."
+    yield graph("Time from event to build Job", before, description, unit="s", steps=(15,))
     yield graph("Time from build.complete to deployment", after, unit="s")
-    failed = {legend: rate(scope.service(EVENTS, each, FAILED), NOW) for legend, each in types.items()}
+    failed = {legend: rate(scope.service(EVENTS, matcher, FAILED), NOW) for legend, matcher in types.items()}
     yield graph("Failures before and after the build", failed, unit="reqps")

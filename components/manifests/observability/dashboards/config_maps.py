@@ -31,11 +31,11 @@ PLANS: Final[tuple[Callable[[Scope], Dashboard], ...]] = (
 
 def config_maps(scope: Scope, namespace: Any, labels: dict[str, str]) -> dict[str, Manifest]:
     """Return a ConfigMap for each dashboard, by its key. `labels` match the selector of Grafana's sidecar."""
-    found, labels = {}, {**labels, **platform_labels("observability")}
-    for planned in (plan(scope) for plan in PLANS):
-        content = json.dumps(dashboard(scope.environment, planned), indent=1, sort_keys=True)
+    manifests, labels = {}, {**labels, **platform_labels("observability")}
+    for definition in (plan(scope) for plan in PLANS):
+        content = json.dumps(dashboard(scope.environment, definition), indent=1, sort_keys=True)
         # Grafana ignores the file's name, but files with equal names overwrite each other.
-        files = {f"{uid(scope.environment, planned)}.json": content}
-        metadata = object_meta(f"knative-lambda-dashboard-{planned.key}", namespace, labels, FOLDER)
-        found[planned.key] = manifest_of("v1", "ConfigMap", metadata, data=files)
-    return found
+        files = {f"{uid(scope.environment, definition)}.json": content}
+        metadata = object_meta(f"knative-lambda-dashboard-{definition.key}", namespace, labels, FOLDER)
+        manifests[definition.key] = manifest_of("v1", "ConfigMap", metadata, data=files)
+    return manifests

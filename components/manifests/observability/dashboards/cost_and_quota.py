@@ -46,9 +46,9 @@ def plan(scope: Scope) -> Dashboard:
 
 def requested(scope: Scope, pods: str, resource: str) -> str:
     """Return PromQL for the requests of running pods, in cores or bytes."""
-    asked = scope.ours("kube_pod_container_resource_requests", f'pod=~"{pods}"', f'resource="{resource}"')
+    requests = scope.ours("kube_pod_container_resource_requests", f'pod=~"{pods}"', f'resource="{resource}"')
     running = scope.ours("kube_pod_status_phase", 'phase="Running"')
-    return f"sum({asked} and on (pod) ({running} == 1))"
+    return f"sum({requests} and on (pod) ({running} == 1))"
 
 
 def hourly(scope: Scope, pods: str) -> str:
@@ -59,11 +59,11 @@ def hourly(scope: Scope, pods: str) -> str:
 
 def _costs(scope: Scope) -> Iterator[Panel]:
     month = f"{HOURS_IN_A_MONTH} * {hourly(scope, _ALL)}"
-    about = (
+    description = (
         "Based on the resource requests of running pods. Excludes storage, traffic, RabbitMQ and the "
         "control planes of Kubernetes and Knative."
     )
-    yield stat("Projected monthly cost", month, about, unit="currencyUSD", width=4)
+    yield stat("Projected monthly cost", month, description, unit="currencyUSD", width=4)
     per_call = f"1000 * avg_over_time({hourly(scope, FUNCTION_PODS)}[1h:5m])"
     calls = f"sum(sum_over_time({scope.ours(CALLS)}[1h:5m]))"
     yield stat("Cost per 1,000 invocations", f"{per_call} / ({calls} > 0)", unit="currencyUSD", width=4)

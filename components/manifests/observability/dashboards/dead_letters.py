@@ -23,14 +23,14 @@ _ALARMS = {
 
 
 def handler(scope: Scope, metric: str) -> str:
-    """Return a selector of the dead letter handler's metrics, for dashboards of others."""
+    """Return a selector of the dead letter handler's metrics. For external dashboards."""
     return scope.handler(metric)
 
 
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
-        Row("Dead letters", _letters(scope)),
+        Row("Dead letters", _dead_letter_panels(scope)),
         Row("Causes", _causes(scope)),
         Row("Replays", _replays(scope)),
         Row("Queues", _queues(scope)),
@@ -39,27 +39,27 @@ def plan(scope: Scope) -> Dashboard:
     return Dashboard(key="dead-letters", title="Dead letters", rows=rows)
 
 
-def _letters(scope: Scope) -> Iterator[Panel]:
+def _dead_letter_panels(scope: Scope) -> Iterator[Panel]:
     yield stat("Dead letters", dead_letters(scope), steps=(1, scope.dead_letters), width=4)
     series = scope.broker(DEPTH, scope.dead_letter_queues)
     yield stat("New per minute", f"60 * sum(deriv({series}[15m]))", steps=(1, 60), width=4)
-    answering = f"count({scope.handler('up')} == 1) or vector(0)"
-    yield stat("Dead-letter service pods up", answering, steps=(1,), good_above=True, width=4)
+    pods_up = f"count({scope.handler('up')} == 1) or vector(0)"
+    yield stat("Dead-letter service pods up", pods_up, steps=(1,), good_above=True, width=4)
     queues = {"{{queue}}": f"max by (queue) ({series}) > 0"}
-    about = "The dead-letter queues of Triggers, and the final queue for manual review."
-    yield graph("Dead letters by queue", queues, about, stacked=True, width=12)
+    description = "The dead-letter queues of Triggers, and the final queue for manual review."
+    yield graph("Dead letters by queue", queues, description, stacked=True, width=12)
 
 
 def _causes(scope: Scope) -> Iterator[Panel]:
-    kept = f"{rate(scope.handler('dlq_messages_by_cause_total'), NOW, 'cause')} > 0"
-    about = "The cause is derived from the response to the last delivery attempt."
-    yield rates("New dead letters by cause", {"{{cause}}": kept}, about, width=12)
-    for what, outcome, about in (
+    by_cause = f"{rate(scope.handler('dlq_messages_by_cause_total'), NOW, 'cause')} > 0"
+    description = "The cause is derived from the response to the last delivery attempt."
+    yield rates("New dead letters by cause", {"{{cause}}": by_cause}, description, width=12)
+    for title, outcome, description in (
         ("Failed", FAILED, "These events are retried, and dead-lettered when the retries are exhausted."),
         ("Rejected", REFUSED, "A retry cannot fix these events."),
     ):
         events = f"{rate(scope.service(EVENTS, outcome), NOW, 'event_type')} > 0"
-        yield rates(f"{what} events by type", {"{{event_type}}": events}, about, width=12)
+        yield rates(f"{title} events by type", {"{{event_type}}": events}, description, width=12)
 
 
 def _replays(scope: Scope) -> Iterator[Panel]:
@@ -69,8 +69,8 @@ def _replays(scope: Scope) -> Iterator[Panel]:
     }
     yield graph("Replays per hour by category", replays, stacked=True)
     passes = increase(scope.handler("dlq_replay_passes_total"), "1h", "outcome")
-    about = "held_back: the pass was skipped because there is no consumer or the backlog is too large."
-    yield graph("Scheduled replay passes per hour", {"{{outcome}}": passes}, about, stacked=True)
+    description = "held_back: the pass was skipped because there is no consumer or the backlog is too large."
+    yield graph("Scheduled replay passes per hour", {"{{outcome}}": passes}, description, stacked=True)
     poison = {"events": f"max({scope.broker(DEPTH, scope.poison_queue)}) or vector(0)"}
     yield graph("Poison queue", poison, "Events that failed every replay and need manual action.", steps=(1,))
 

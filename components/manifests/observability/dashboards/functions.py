@@ -1,4 +1,4 @@
-"""Functions: calls, errors, latency, cold starts and resources."""
+"""Functions: invocations, errors, latency, cold starts and resources."""
 
 from collections.abc import Iterator
 
@@ -7,7 +7,7 @@ from components.manifests.observability.dashboards.panels import Dashboard, Pane
 from components.manifests.observability.dashboards.pod_panels import NOW, cores, logs, memory
 from components.manifests.observability.promql import FUNCTION_PODS, Scope, quantile, rate, share, total
 
-_MOST = 10
+_TOP_N = 10
 """Maximum number of functions in a panel."""
 
 
@@ -23,33 +23,33 @@ def plan(scope: Scope) -> Dashboard:
 
 
 def _top(expr: str) -> dict[str, str]:
-    return {"{{function}}": f"topk({_MOST}, {expr})"}
+    return {"{{function}}": f"topk({_TOP_N}, {expr})"}
 
 
 def _calls(scope: Scope) -> Iterator[Panel]:
     calls = total(scope.ours(CALLS), "function")
-    about = "Averaged over 5 minutes. Includes the first invocations of each replica."
-    yield rates(f"Invocations (top {_MOST} functions)", _top(f"{calls} / 300 > 0"), about)
+    description = "Averaged over 5 minutes. Includes the first invocations of each replica."
+    yield rates(f"Invocations (top {_TOP_N} functions)", _top(f"{calls} / 300 > 0"), description)
     worst = _top(share(total(scope.ours(CALLS, FAILED_CALLS), "function"), calls))
-    title = f"Error rate (top {_MOST} functions)"
+    title = f"Error rate (top {_TOP_N} functions)"
     yield graph(title, worst, unit="percentunit", steps=(0.01,))
     errors = rate(scope.ours("knative_lambda_function_errors_total"), NOW, "error_type")
     yield rates("Errors by type", {"{{error_type}}": errors})
     failed = f"max by (name) ({scope.service('knative_lambda_failed_calls')})"
-    about = (
+    description = (
         "As recorded by the control plane. Each event counts once, even if the function's process crashed."
     )
-    yield graph("Failed invocations in the last 10 minutes", {"{{name}}": failed}, about)
+    yield graph("Failed invocations in the last 10 minutes", {"{{name}}": failed}, description)
     slow = quantile(0.95, scope.ours("knative_lambda_function_duration_seconds_bucket"), NOW, "function")
-    yield graph(f"p95 latency ({_MOST} slowest functions)", _top(slow), unit="s")
+    yield graph(f"p95 latency ({_TOP_N} slowest functions)", _top(slow), unit="s")
     running = total(scope.ours("knative_lambda_function_in_flight"), "function")
     yield graph("Invocations in progress", {"{{function}}": running}, stacked=True)
 
 
 def _instances(scope: Scope) -> Iterator[Panel]:
     started = scope.ours("knative_lambda_function_cold_start_seconds")
-    fresh = f"count by (function) (present_over_time({started}[1h]) unless {started} offset 1h)"
-    yield graph("Cold starts per hour", {"{{function}}": fresh}, stacked=True, width=6)
+    cold_starts = f"count by (function) (present_over_time({started}[1h]) unless {started} offset 1h)"
+    yield graph("Cold starts per hour", {"{{function}}": cold_starts}, stacked=True, width=6)
     longest = {"{{function}}": f"max by (function) ({started})"}
     yield graph("Longest startup time", longest, unit="s", steps=(10,), width=6)
     running, waiting = (
@@ -57,21 +57,27 @@ def _instances(scope: Scope) -> Iterator[Panel]:
         for phase in ('phase="Running"', 'phase="Pending"')
     )
     yield graph("Replicas", {"running": running, "waiting for a node or an image": waiting}, width=6)
-    yield graph("Functions", {"functions": counted(scope, "used"), "limit": counted(scope, "hard")}, width=6)
+    yield graph(
+        "Functions",
+        {"functions": function_quota(scope, "used"), "limit": function_quota(scope, "hard")},
+        width=6,
+    )
     starts = {}
     for until in ("ready", "first_call"):
-        seen = scope.ours("knative_lambda_function_start_duration_seconds_bucket", f'until="{until}"')
+        histogram = scope.ours("knative_lambda_function_start_duration_seconds_bucket", f'until="{until}"')
         # Each instance has a single start before its first scrape, which `rate` would miss.
-        buckets = f"sum by (le) (max_over_time({seen}[1h]))"
-        for part in (0.5, 0.95):
-            starts[f"p{100 * part:g} {until.replace('_call', ' invocation')}"] = (
-                f"histogram_quantile({part}, {buckets})"
+        buckets = f"sum by (le) (max_over_time({histogram}[1h]))"
+        for level in (0.5, 0.95):
+            starts[f"p{100 * level:g} {until.replace('_call', ' invocation')}"] = (
+                f"histogram_quantile({level}, {buckets})"
             )
-    about = "Time from process start to readiness and to the first invocation. Each replica counts once."
-    yield graph("Cold start duration (p50 and p95 over 1 hour)", starts, about, unit="s", width=24)
+    description = (
+        "Time from process start to readiness and to the first invocation. Each replica counts once."
+    )
+    yield graph("Cold start duration (p50 and p95 over 1 hour)", starts, description, unit="s", width=24)
 
 
-def counted(scope: Scope, kind: str) -> str:
+def function_quota(scope: Scope, kind: str) -> str:
     """Return PromQL for the number of functions that the quota has `used`, or allows as `hard`."""
     matchers = ('resource="count/services.serving.knative.dev"', f'type="{kind}"')
     return f"max({scope.ours('kube_resourcequota', *matchers)})"

@@ -27,9 +27,9 @@ DATASOURCES: Final = {PROMETHEUS: "${datasource}", LOKI: "${loki}"}
 
 GREEN_TO_RED: Final = ("green", "orange", "red")
 
-_LABELS_ALONE: Final = {"id": "organize", "options": {"excludeByName": {"Time": True, "Value": True}}}
+_LABELS_ONLY: Final = {"id": "organize", "options": {"excludeByName": {"Time": True, "Value": True}}}
 """Makes a table a list of series."""
-_SIBLINGS: Final = {
+_DASHBOARD_LINKS: Final = {
     "title": "Knative Lambda",
     "type": "dashboards",
     "asDropdown": True,
@@ -72,8 +72,8 @@ class Panel:
 
 def graph(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
     """Return a panel of queries, which are given by their legends."""
-    made = tuple(Query(expr, legend) for legend, expr in queries.items())
-    return Panel(title=title, queries=made, description=description, **options)
+    targets = tuple(Query(expr, legend) for legend, expr in queries.items())
+    return Panel(title=title, queries=targets, description=description, **options)
 
 
 def rates(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
@@ -109,15 +109,15 @@ class Dashboard:
     """Adjustable numbers: variable, label and default."""
 
 
-def dashboard(environment: str, planned: Dashboard) -> Manifest:
+def dashboard(environment: str, definition: Dashboard) -> Manifest:
     """Return Grafana's dashboard model."""
-    panels = list(_laid_out(planned.rows))
-    asks_loki = any(panel.get("datasource", {}).get("type") == LOKI for panel in panels)
-    sources = [PROMETHEUS, *([LOKI] if asks_loki else [])]
+    panels = list(_layout_panels(definition.rows))
+    uses_loki = any(panel.get("datasource", {}).get("type") == LOKI for panel in panels)
+    sources = [PROMETHEUS, *([LOKI] if uses_loki else [])]
     tags = ["knative-lambda", environment]
     return {
-        "uid": uid(environment, planned),
-        "title": f"Knative Lambda / {environment} / {planned.title}",
+        "uid": uid(environment, definition),
+        "title": f"Knative Lambda / {environment} / {definition.title}",
         "tags": tags,
         "schemaVersion": SCHEMA_VERSION,
         "version": 1,
@@ -126,16 +126,16 @@ def dashboard(environment: str, planned: Dashboard) -> Manifest:
         "time": {"from": "now-6h", "to": "now"},
         "timezone": "browser",
         "graphTooltip": 1,
-        "links": [{**_SIBLINGS, "tags": tags}],
+        "links": [{**_DASHBOARD_LINKS, "tags": tags}],
         "annotations": {"list": []},
-        "templating": {"list": [*map(_datasource, sources), *_inputs(planned.inputs)]},
+        "templating": {"list": [*map(_datasource, sources), *_inputs(definition.inputs)]},
         "panels": panels,
     }
 
 
-def uid(environment: str, planned: Dashboard) -> str:
+def uid(environment: str, definition: Dashboard) -> str:
     """Return the dashboard's uid, at most 40 characters."""
-    return f"knative-lambda-{environment}-{planned.key}"
+    return f"knative-lambda-{environment}-{definition.key}"
 
 
 def _datasource(kind: str) -> Manifest:
@@ -169,7 +169,7 @@ def _inputs(inputs: dict[str, tuple[str, str]]) -> list[Manifest]:
     ]
 
 
-def _laid_out(rows: Sequence[Row]) -> Iterator[Manifest]:
+def _layout_panels(rows: Sequence[Row]) -> Iterator[Manifest]:
     """Yield the panels with their grid positions, from top to bottom."""
     ids, top = count(1), 0
     for row in rows:
@@ -181,8 +181,8 @@ def _laid_out(rows: Sequence[Row]) -> Iterator[Manifest]:
             if left + panel.width > COLUMNS:
                 left, top, tallest = 0, top + tallest, 0
             height = HEIGHTS[panel.kind]
-            place = {"x": left, "y": top, "w": panel.width, "h": height}
-            yield {"id": next(ids), "gridPos": place, **_panel(panel)}
+            position = {"x": left, "y": top, "w": panel.width, "h": height}
+            yield {"id": next(ids), "gridPos": position, **_panel(panel)}
             left, tallest = left + panel.width, max(tallest, height)
         top += tallest
 
@@ -197,7 +197,7 @@ def _panel(panel: Panel) -> Manifest:
         "targets": [_target(panel, source, query, name) for query, name in named],
         "options": _options(panel),
         **({} if panel.kind == "logs" else {"fieldConfig": _field_config(panel)}),
-        **({"transformations": [_LABELS_ALONE]} if panel.kind == "table" else {}),
+        **({"transformations": [_LABELS_ONLY]} if panel.kind == "table" else {}),
     }
 
 

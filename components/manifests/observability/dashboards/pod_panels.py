@@ -24,7 +24,7 @@ def quantiles(buckets: str, window: str, *levels: float) -> dict[str, str]:
     return {f"p{100 * level:g}": quantile(level, buckets, window) for level in levels}
 
 
-def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[Panel, Panel]:
+def logs(scope: Scope, pods: str, subject: str, *, message: str = "msg") -> tuple[Panel, Panel]:
     """Return panels of the pods' warnings and errors: counted by message, and line by line.
 
     `message` is the field of the JSON line (docs/operations/logs-and-traces.md) with the message.
@@ -33,7 +33,7 @@ def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[
     counted = {
         f"{{{{level}}}}: {{{{{message}}}}}": total(f"count_over_time({bad} [$__auto])", "level", message)
     }
-    title = f"Warnings and errors from {whose}"
+    title = f"Warnings and errors from {subject}"
     return (
         graph(f"{title}, by message", counted, source=LOKI, stacked=True, width=24),
         graph(title, {"": bad}, kind="logs", source=LOKI, width=24),
