@@ -1,4 +1,5 @@
-"""What the pages of the console draw and say: graphs, times, texts, and the HTML in `templates`. Pure.
+"""Presentation code of the console: charts, time formats, labels and HTML templates.
 
-`service.console_pages` has a module for each page, which handles its requests and loads its data.
+This package does no I/O. `service.console_pages` has one module per page, which handles requests and loads
+data.
 """

@@ -1,8 +1,8 @@
-"""The form for an event's data: its fields from the JSON Schema, and what is typed as data and back. Pure.
+"""Builds a form from an event's JSON Schema, and converts between form input and event data.
 
-Empty fields are left out. The field's types decide how input is read: `5` is a text in a text field, and
-a number in others. The schema is the result of `automation.schemas.document`, which has no
-references. Only the keywords used there are supported.
+Empty fields are omitted. A field's types determine how input is parsed: `5` is a string in a string field,
+and a number in other fields. The schema comes from `automation.schemas.document` and has no references. Only
+the keywords used there are supported.
 """
 
 import json
@@ -15,8 +15,8 @@ from automation.errors import InvalidEvent
 
 _Schema = Mapping[str, Any]
 
-_ANY: Final = frozenset({"string", "integer", "number", "boolean", "array", "object", "null"})
-_NEEDED: Final = frozenset(
+_ALL_TYPES: Final = frozenset({"string", "integer", "number", "boolean", "array", "object", "null"})
+_PRIMARY_FIELDS: Final = frozenset(
     {
         *(".spec", ".spec.source", ".spec.source.inline", ".spec.source.inline.dependencies"),
         *(".spec.runtime", ".spec.runtime.language", ".spec.runtime.version", ".spec.runtime.handler"),
@@ -27,9 +27,9 @@ _NEEDED: Final = frozenset(
 
 SUBJECT: Final = "subject"
 DATA: Final = "data"
-"""Fields besides those of the data: the function's name, and the data as a whole."""
+"""Additional form fields: the function's name, and the complete data as JSON."""
 _NAMED_BY_SUBJECT: Final = frozenset({"namespace", "name", "functionname"})
-_SIGNS: Final[Mapping[str, str]] = {"{": "object", "[": "array"}
+_JSON_PREFIXES: Final[Mapping[str, str]] = {"{": "object", "[": "array"}
 """First characters of input that is meant to be JSON."""
 
 
@@ -41,7 +41,7 @@ class Field:
     """Path with a dot before each part, for example `.spec.source`. The data itself has an empty path."""
     help: str = ""
     required: bool = False
-    types: frozenset[str] = _ANY
+    types: frozenset[str] = _ALL_TYPES
     """Allowed JSON types."""
     choices: Mapping[str, Any] = field(default_factory=dict)
     """All allowed values by their label. Empty: any value."""
@@ -57,12 +57,15 @@ class Field:
     @property
     def needed(self) -> tuple["Field", ...]:
         """Fields that are shown first: the required ones, or all if none is required."""
-        return tuple(one for one in self.fields if one.required or one.name in _NEEDED) or self.fields
+        return (
+            tuple(child for child in self.fields if child.required or child.name in _PRIMARY_FIELDS)
+            or self.fields
+        )
 
     @property
     def others(self) -> tuple["Field", ...]:
         """Fields that are collapsed."""
-        return tuple(one for one in self.fields if one not in self.needed)
+        return tuple(child for child in self.fields if child not in self.needed)
 
     @property
     def is_long(self) -> bool:
@@ -81,60 +84,67 @@ class Field:
 
     def uses_others(self, names: Container[str]) -> bool:
         """Return whether one of the names belongs to a collapsed field, or to a field inside one."""
-        return any(one.name in names for other in self.others for one in (other, *other.within()))
+        return any(nested.name in names for other in self.others for nested in (other, *other.within()))
 
     def within(self) -> Iterator["Field"]:
         """Yield all nested fields."""
-        for one in self.fields:
-            yield one
-            yield from one.within()
+        for child in self.fields:
+            yield child
+            yield from child.within()
 
 
 def fields_of(schema: _Schema) -> Field:
     """Return a field for the data that a schema describes."""
-    return _field("", [schema], required=True)
+    return _build_field("", [schema], required=True)
 
 
-def _field(name: str, schemas: list[_Schema], *, required: bool) -> Field:
+def _build_field(name: str, schemas: list[_Schema], *, required: bool) -> Field:
     """Return the field for several schemas, each of which describes a part or a variant of it."""
     types = frozenset.union(*map(_types, schemas))
-    inner = _properties(schemas) if types in (_ANY, {"object"}) else {}
-    needed = frozenset[str]().union(*map(_required, schemas))
-    examples = [example for one in schemas for example in one.get("examples", ())]
+    properties = _properties(schemas) if types in (_ALL_TYPES, {"object"}) else {}
+    required_names = frozenset[str]().union(*map(_required, schemas))
+    examples = [example for schema in schemas for example in schema.get("examples", ())]
     return Field(
         name=name,
-        help=next((str(one["description"]) for one in schemas if "description" in one), ""),
+        help=next((str(schema["description"]) for schema in schemas if "description" in schema), ""),
         required=required,
         types=types,
-        choices={} if inner else _by_text([choice for one in schemas for choice in _choices(one)]),
-        example=_text(examples[0]) if examples else "",
-        fields=tuple(_field(f"{name}.{key}", each, required=key in needed) for key, each in inner.items()),
+        choices={}
+        if properties
+        else _choices_by_label([choice for schema in schemas for choice in _choices(schema)]),
+        example=_format_value(examples[0]) if examples else "",
+        fields=tuple(
+            _build_field(f"{name}.{key}", child_schemas, required=key in required_names)
+            for key, child_schemas in properties.items()
+        ),
     )
 
 
 def _properties(schemas: list[_Schema]) -> dict[str, list[_Schema]]:
-    found: dict[str, list[_Schema]] = {}
+    properties: dict[str, list[_Schema]] = {}
     for schema in schemas:
-        for name, each in schema.get("properties", {}).items():
-            found.setdefault(name, []).append(each)
-        for name, parts in _properties([*schema.get("allOf", ()), *_variants(schema)]).items():
-            found.setdefault(name, []).extend(parts)
-    return found
+        for name, property_schema in schema.get("properties", {}).items():
+            properties.setdefault(name, []).append(property_schema)
+        for name, subschemas in _properties([*schema.get("allOf", ()), *_variants(schema)]).items():
+            properties.setdefault(name, []).extend(subschemas)
+    return properties
 
 
 def _required(schema: _Schema) -> frozenset[str]:
     """Return the required fields of an object: those of all its parts, and those common to all variants."""
-    demanded = [frozenset(schema.get("required", ())), *map(_required, schema.get("allOf", ()))]
-    variants = [_required(one) for one in _variants(schema)]
-    return frozenset.union(*demanded, frozenset.intersection(*variants) if variants else frozenset())
+    required_sets = [frozenset(schema.get("required", ())), *map(_required, schema.get("allOf", ()))]
+    variants = [_required(variant) for variant in _variants(schema)]
+    return frozenset.union(*required_sets, frozenset.intersection(*variants) if variants else frozenset())
 
 
 def _types(schema: _Schema) -> frozenset[str]:
-    said = schema.get("type", _ANY)
-    own = frozenset({said} if isinstance(said, str) else said)
-    variants = [_types(one) for one in _variants(schema)]
+    declared = schema.get("type", _ALL_TYPES)
+    declared_types = frozenset({declared} if isinstance(declared, str) else declared)
+    variants = [_types(variant) for variant in _variants(schema)]
     return frozenset.intersection(
-        own, frozenset.union(*variants) if variants else _ANY, *map(_types, schema.get("allOf", ()))
+        declared_types,
+        frozenset.union(*variants) if variants else _ALL_TYPES,
+        *map(_types, schema.get("allOf", ())),
     )
 
 
@@ -143,25 +153,25 @@ def _choices(schema: _Schema) -> list[Any]:
         return [schema["const"]] if "const" in schema else list(schema["enum"])
     if schema.get("type") == "boolean":
         return [True, False]
-    variants = [_choices(one) for one in _variants(schema)]
+    variants = [_choices(variant) for variant in _variants(schema)]
     if variants and all(variants):
-        return [choice for each in variants for choice in each]
-    return [choice for one in schema.get("allOf", ()) for choice in _choices(one)]
+        return [choice for variant_choices in variants for choice in variant_choices]
+    return [choice for subschema in schema.get("allOf", ()) for choice in _choices(subschema)]
 
 
 def _variants(schema: _Schema) -> list[_Schema]:
     return [*schema.get("anyOf", ()), *schema.get("oneOf", ())]
 
 
-def _by_text(choices: list[Any]) -> dict[str, Any]:
-    """Return choices without duplicates. 18 and "18" look the same in a form, so the first one counts."""
-    found: dict[str, Any] = {}
+def _choices_by_label(choices: list[Any]) -> dict[str, Any]:
+    """Return the choices by label. If labels collide, such as 18 and "18", the first wins."""
+    by_label: dict[str, Any] = {}
     for choice in choices:
-        found.setdefault(_text(choice), choice)
-    return found
+        by_label.setdefault(_format_value(choice), choice)
+    return by_label
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
@@ -175,50 +185,50 @@ class Form:
     def read(self, texts: Mapping[str, str]) -> tuple[dict[str, Any], list[str]]:
         """Return the data for the input, by field name, and the errors of invalid fields."""
         problems: list[str] = []
-        return self._object(self.data, texts, problems), problems
+        return self._parse_object(self.data, texts, problems), problems
 
     def written(self, data: Any) -> dict[str, str] | None:
         """Return the input for this data; None if it contains a value without a field."""
-        texts = dict(self._texts(self.data, data)) if isinstance(data, dict) else {}
-        said, problems = self.read(texts)
+        texts = dict(self._format_fields(self.data, data)) if isinstance(data, dict) else {}
+        parsed, problems = self.read(texts)
         # Browsers normalise line breaks, so a CR would be lost.
-        lost = (
-            problems or _canonical(said) != _canonical(data) or any("\r" in text for text in texts.values())
+        is_lossy = (
+            problems or _canonical(parsed) != _canonical(data) or any("\r" in text for text in texts.values())
         )
-        return None if lost else texts
+        return None if is_lossy else texts
 
-    def places(self, problems: Iterable[str], *, whole: bool = False) -> dict[str, list[str]]:
-        """Return errors by the nearest enclosing field; errors without a field have the key ''.
+    def group_errors(self, problems: Iterable[str], *, whole: bool = False) -> dict[str, list[str]]:
+        """Group errors by the nearest enclosing field.
 
-        `whole` means that one field contains all data.
+        Errors without a field have the key ''. `single_field` means that one field contains all data.
         """
-        names = {_flat(one.name): one.name for one in self.data.within()}
-        found: dict[str, list[str]] = {}
+        names = {_normalize_path(child.name): child.name for child in self.data.within()}
+        by_field: dict[str, list[str]] = {}
         for problem in problems:
-            path = _flat("." + re.split(r"[:\[]", problem, maxsplit=1)[0])
+            path = _normalize_path("." + re.split(r"[:\[]", problem, maxsplit=1)[0])
             if path[1:] in {*_NAMED_BY_SUBJECT, SUBJECT}:
-                place = SUBJECT
+                field_name = SUBJECT
             elif whole:
-                place = DATA
+                field_name = DATA
             else:
-                place = next((names[around] for around in _around(path) if around in names), "")
-            found.setdefault(place, []).append(problem)
-        return found
+                field_name = next((names[ancestor] for ancestor in _ancestors(path) if ancestor in names), "")
+            by_field.setdefault(field_name, []).append(problem)
+        return by_field
 
-    def _object(self, field: Field, texts: Mapping[str, str], problems: list[str]) -> dict[str, Any]:
-        found: dict[str, Any] = {}
-        for one in field.fields:
-            if one.fields:
-                if inner := self._object(one, texts, problems):
-                    found[one.label] = inner
-            elif texts.get(one.name, "").strip():
+    def _parse_object(self, field: Field, texts: Mapping[str, str], problems: list[str]) -> dict[str, Any]:
+        values: dict[str, Any] = {}
+        for child in field.fields:
+            if child.fields:
+                if nested := self._parse_object(child, texts, problems):
+                    values[child.label] = nested
+            elif texts.get(child.name, "").strip():
                 try:
-                    found[one.label] = self._value(one, texts[one.name])
+                    values[child.label] = self._parse_value(child, texts[child.name])
                 except ValueError as error:
-                    problems.append(f"{one.name[1:]}: {error}")
-        return found
+                    problems.append(f"{child.name[1:]}: {error}")
+        return values
 
-    def _value(self, field: Field, text: str) -> Any:
+    def _parse_value(self, field: Field, text: str) -> Any:
         """Return the value of a field's input. Raises ValueError for invalid JSON.
 
         A value of a wrong type is returned unchanged: the event's parser has the better error message.
@@ -228,62 +238,62 @@ class Form:
         try:
             value = self.loads(text)
         except ValueError:
-            if _SIGNS.get(text.lstrip()[0]) in field.types or not field.types & {
+            if _JSON_PREFIXES.get(text.lstrip()[0]) in field.types or not field.types & {
                 "string",
                 "integer",
                 "number",
             }:
                 raise
             return text
-        return value if "string" not in field.types or _type(value) in field.types else text
+        return value if "string" not in field.types or _json_type(value) in field.types else text
 
-    def _texts(self, field: Field, data: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-        for one in field.fields:
-            value = data.get(one.label)
-            if one.fields and isinstance(value, dict):
-                yield from self._texts(one, value)
-            elif one.choices:
-                yield from ((one.name, text) for text, choice in one.choices.items() if choice == value)
-            elif one.label in data:
-                yield one.name, self._text(one, value)
+    def _format_fields(self, field: Field, data: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+        for child in field.fields:
+            value = data.get(child.label)
+            if child.fields and isinstance(value, dict):
+                yield from self._format_fields(child, value)
+            elif child.choices:
+                yield from ((child.name, text) for text, choice in child.choices.items() if choice == value)
+            elif child.label in data:
+                yield child.name, self._format_field(child, value)
 
-    def _text(self, field: Field, value: Any) -> str:
+    def _format_field(self, field: Field, value: Any) -> str:
         if isinstance(value, str) and value.strip():
             try:
-                if self._value(field, value) == value:
+                if self._parse_value(field, value) == value:
                     return value
             except ValueError:
                 pass
         return json.dumps(value, ensure_ascii=False, indent=2 if isinstance(value, dict | list) else None)
 
 
-def call_data(typed: str, loads: Callable[[str], Any]) -> str:
-    """Return the data of a call's event, as JSON, for what is typed as payload. Raises InvalidEvent.
+def invocation_data(text: str, loads: Callable[[str], Any]) -> str:
+    """Return an invocation event's data as JSON for the payload input. Raises InvalidEvent.
 
-    `loads` is that of a Form.
+    `loads` is the same parser as in `Form`.
     """
     try:
-        return json.dumps({"payload": loads(typed)})
+        return json.dumps({"payload": loads(text)})
     except ValueError as error:
         raise InvalidEvent(f'payload: {error}; strings must be quoted, as in "Ada"') from None
 
 
-def _type(value: Any) -> str:
+def _json_type(value: Any) -> str:
     names = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
     return names.get(type(value), "null")
 
 
 def _canonical(value: Any) -> str:
-    """Return a unique text for a value. In Python, 1 and true are equal."""
+    """Return a canonical string for a value, because Python treats 1 and True as equal."""
     return json.dumps(value, sort_keys=True)
 
 
-def _flat(path: str) -> str:
+def _normalize_path(path: str) -> str:
     """Return a path in a normal form, because a name has several spellings."""
     return path.replace("_", "").lower()
 
 
-def _around(path: str) -> Iterator[str]:
+def _ancestors(path: str) -> Iterator[str]:
     while path:
         yield path
         path = path.rpartition(".")[0]

@@ -1,7 +1,7 @@
-"""Bar charts as SVG with a text alternative. Pure; console.css has their colours.
+"""Renders bar charts as SVG with a text alternative. The colours are in console.css.
 
-Places are in percent of the width, so that text keeps its size, and no inline style is needed. Charts in
-lists have no text, and are stretched: so each is short.
+Positions are percentages of the width, so text keeps its size and no inline style is needed. Charts in lists
+have no text and are stretched, which keeps their markup short.
 """
 
 import datetime
@@ -16,17 +16,17 @@ from markupsafe import Markup
 _TOP: Final = 18
 _BASE: Final = 98
 _HEIGHT: Final = 142
-_LEAST: Final = {"calls": 2, "fails": 10}
-"""Height of the smallest bars: a single failure has to be seen among many calls."""
-_MINUTES: Final = 15
-"""A chart is so many minutes long, or a multiple of it."""
-_APART: Final = 26
-"""Least distance of two labels, in percent of a phone's width."""
+_MIN_BAR_HEIGHT: Final = {"calls": 2, "fails": 10}
+"""Minimum bar heights. A single failure must be visible among many invocations."""
+_WINDOW_STEP_MINUTES: Final = 15
+"""A chart's time range is a multiple of this value."""
+_MIN_LABEL_GAP: Final = 26
+"""Minimum distance between two labels, in percent of a phone's width."""
 
 
-_LOW: Final = 28
+_SPARKLINE_HEIGHT: Final = 28
 """Height of a chart in a list."""
-_LEAST_LOW: Final = {"calls": 2, "fails": 5}
+_MIN_SPARKLINE_BAR_HEIGHT: Final = {"calls": 2, "fails": 5}
 
 
 @dataclass(frozen=True)
@@ -35,34 +35,36 @@ class Pin:
 
     text: str
     at: float
-    """Place in percent of the width."""
+    """Position in percent of the width."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Calls:
-    """Calls for each minute or hour, the latest last. Values that are not finite are unknown and left out."""
+class InvocationChart:
+    """Invocations per minute or hour, oldest first. Non-finite values are unknown and omitted."""
 
     calls: Sequence[float]
     errors: Sequence[float]
     pins: Sequence[Pin] = ()
     is_day: bool = False
-    """Whether each value is that of an hour."""
+    """Whether each value covers an hour."""
 
     @classmethod
     def of(cls, calls: Sequence[float], errors: Sequence[float], pins: Sequence[Pin]) -> Self:
-        """Return the chart of an hour from its first call on: one bar among sixty says little."""
-        first = next((at for at, value in enumerate(calls) if value > 0), 0)
-        left_out = max(0, min(first // _MINUTES * _MINUTES, len(calls) - _MINUTES))
-        share = 1 - left_out / max(1, len(calls))
-        moved = [Pin(pin.text, 100 - (100 - pin.at) / share) for pin in pins]
+        """Return the chart of an hour, without the empty period before the first invocation."""
+        first = next((index for index, value in enumerate(calls) if value > 0), 0)
+        skipped = max(
+            0, min(first // _WINDOW_STEP_MINUTES * _WINDOW_STEP_MINUTES, len(calls) - _WINDOW_STEP_MINUTES)
+        )
+        share = 1 - skipped / max(1, len(calls))
+        shifted_pins = [Pin(pin.text, 100 - (100 - pin.at) / share) for pin in pins]
         return cls(
-            calls=calls[left_out:], errors=errors[left_out:], pins=[pin for pin in moved if pin.at >= 0]
+            calls=calls[skipped:], errors=errors[skipped:], pins=[pin for pin in shifted_pins if pin.at >= 0]
         )
 
     @property
     def top(self) -> float:
-        """Most calls in one bar."""
-        return max(_known([*self.calls, *self.errors]), default=0)
+        """Value of the tallest bar."""
+        return max(_finite([*self.calls, *self.errors]), default=0)
 
     @property
     def words(self) -> str:
@@ -70,10 +72,10 @@ class Calls:
         pins = "".join(
             f" {pin.text[0].upper()}{pin.text[1:]} was deployed in this period." for pin in self.pins
         )
-        total, failed = (count(sum(_known(each))) for each in (self.calls, self.errors))
+        total, failed = (format_count(sum(_finite(series))) for series in (self.calls, self.errors))
         return (
             f"Invocations {self._rate} in the last {'day' if self.is_day else 'hour'}, "
-            f"peaking at {count(self.top)}: "
+            f"peaking at {format_count(self.top)}: "
             f"{total}, of which {failed} failed.{pins}"
         )
 
@@ -81,7 +83,7 @@ class Calls:
     def svg(self) -> Markup:
         """The chart."""
         parts = [
-            Markup('<text x="0" y="10">{} {}</text>').format(count(self.top), self._rate),
+            Markup('<text x="0" y="10">{} {}</text>').format(format_count(self.top), self._rate),
             Markup('<line class="rule" x1="0" x2="100%" y1="{0}.5" y2="{0}.5"/>').format(_BASE),
             *self._bars("calls", self.calls),
             *self._bars("fails", self.errors),
@@ -97,20 +99,20 @@ class Calls:
     def _rate(self) -> str:
         return "per hour" if self.is_day else "per minute"
 
-    def _bars(self, look: str, values: Sequence[float]) -> Iterable[Markup]:
+    def _bars(self, css_class: str, values: Sequence[float]) -> Iterable[Markup]:
         step = 100 / max(1, len(values))
-        for at, value in enumerate(values):
+        for index, value in enumerate(values):
             if math.isfinite(value) and value > 0:
-                height = max(_LEAST[look], (_BASE - _TOP) * value / self.top)
+                height = max(_MIN_BAR_HEIGHT[css_class], (_BASE - _TOP) * value / self.top)
                 yield Markup(
                     '<rect class="{}" x="{:.2f}%" y="{:.1f}" width="{:.2f}%" height="{:.1f}"/>'
-                ).format(look, at * step, _BASE - height, step * 0.72, height)
+                ).format(css_class, index * step, _BASE - height, step * 0.72, height)
 
     def _pins(self) -> Iterable[Markup]:
-        """Yield the pins; those whose labels would overlap are one, at the latest of them."""
+        """Yield the pins. Pins whose labels would overlap are merged at the latest position."""
         groups: list[list[Pin]] = []
         for pin in sorted(self.pins, key=lambda pin: -pin.at):
-            if not groups or groups[-1][0].at - pin.at >= _APART:
+            if not groups or groups[-1][0].at - pin.at >= _MIN_LABEL_GAP:
                 groups.append([])
             groups[-1].append(pin)
         for pin, *others in groups:
@@ -123,19 +125,26 @@ class Calls:
 
 
 @functools.lru_cache(maxsize=5000)
-def hours(calls: tuple[float, ...], errors: tuple[float, ...]) -> Markup:
-    """Return the calls of each hour as bars for a list, which is asked for again every few seconds."""
+def hourly_sparkline(calls: tuple[float, ...], errors: tuple[float, ...]) -> Markup:
+    """Render hourly invocations as a sparkline. Cached, because lists reload every few seconds."""
     top = max((*calls, *errors), default=0)
 
-    def bars(look: str, values: Sequence[float]) -> Markup:
-        heights = (max(_LEAST_LOW[look], round(_LOW * value / top)) if value else 0 for value in values)
-        path = "".join(f"M{4 * at + 2} {_LOW}V{_LOW - height}" for at, height in enumerate(heights) if height)
-        return Markup('<path class="{}" d="{}"/>').format(look, path) if path else Markup("")
+    def bars(css_class: str, values: Sequence[float]) -> Markup:
+        heights = (
+            max(_MIN_SPARKLINE_BAR_HEIGHT[css_class], round(_SPARKLINE_HEIGHT * value / top)) if value else 0
+            for value in values
+        )
+        path = "".join(
+            f"M{4 * index + 2} {_SPARKLINE_HEIGHT}V{_SPARKLINE_HEIGHT - height}"
+            for index, height in enumerate(heights)
+            if height
+        )
+        return Markup('<path class="{}" d="{}"/>').format(css_class, path) if path else Markup("")
 
-    said = f"{count(sum(calls))} invocations, {count(sum(errors))} failed"
+    label = f"{format_count(sum(calls))} invocations, {format_count(sum(errors))} failed"
     head = Markup(
         '<svg class="hours" viewBox="0 0 {} {}" preserveAspectRatio="none" role="img" aria-label="{}">'
-    ).format(4 * len(calls), _LOW, said)
+    ).format(4 * len(calls), _SPARKLINE_HEIGHT, label)
     return head + bars("calls", calls) + bars("fails", errors) + Markup("</svg>")
 
 
@@ -144,8 +153,8 @@ def pins_of(
 ) -> tuple[Pin, ...]:
     """Return the pins of revisions, given with their times, that were deployed in the last `seconds`."""
     ages = [
-        (number, (now - datetime.datetime.fromisoformat(moment)).total_seconds())
-        for number, moment in revisions
+        (number, (now - datetime.datetime.fromisoformat(timestamp)).total_seconds())
+        for number, timestamp in revisions
     ]
     return tuple(
         Pin(f"revision {number}", 100 * (1 - max(0.0, age) / seconds))
@@ -154,10 +163,10 @@ def pins_of(
     )
 
 
-def count(value: float) -> str:
+def format_count(value: float) -> str:
     """Format a number of items."""
     return f"{value:,.0f}"
 
 
-def _known(values: Iterable[float]) -> list[float]:
+def _finite(values: Iterable[float]) -> list[float]:
     return [value for value in values if math.isfinite(value)]

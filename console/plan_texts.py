@@ -1,4 +1,4 @@
-"""What the pages of plans say beside the plan's own words. Pure."""
+"""Numbers the lines of a diff for the plan pages."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -8,16 +8,16 @@ _HUNK: Final = re.compile(r"@@ -(\d+)(?:,\d+)? \+(\d+)(?:,\d+)? @@")
 
 
 class CodeLine(NamedTuple):
-    """A line of a file's difference."""
+    """A line of a file's diff."""
 
     element: str
-    """HTML element: `ins`, `del`, or `span` for a line that stays."""
+    """HTML element: `ins`, `del`, or `span` for an unchanged line."""
     number: int | None
-    """Number of the line, in the old file if it goes; None: lines are left out here."""
+    """Line number, in the old file for a deleted line. None marks omitted lines."""
     text: str
 
 
-def numbered(lines: Iterable[str]) -> Iterator[CodeLine]:
+def number_lines(lines: Iterable[str]) -> Iterator[CodeLine]:
     """Yield the lines of a unified diff's hunks with their numbers."""
     old = new = 0
     for line in lines:

@@ -15,11 +15,11 @@ from jinja2.runtime import Context
 from automation.dead_letters import views as letter_texts
 from automation.functions import failed_calls, status, texts
 from console import graphs, plan_texts, run_steps, times
-from console.command_lines import command_of
+from console.command_lines import format_command
 
 PREFIX: Final = "/console/static/"
 
-_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
+_MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 
 @dataclass(frozen=True)
@@ -31,13 +31,13 @@ class Asset:
 
 
 ASSETS: Final = {
-    path.name: Asset(path.read_bytes(), _TYPES[path.suffix])
+    path.name: Asset(path.read_bytes(), _MEDIA_TYPES[path.suffix])
     for path in sorted((Path(__file__).parent / "static").iterdir())
 }
 """Static files by name."""
 
 _TEMPLATES: Final = Path(__file__).parent / "templates"
-_SHORT: Final = 160
+_MAX_SUMMARY_LENGTH: Final = 160
 
 
 def render(template: str, **values: Any) -> str:
@@ -46,56 +46,56 @@ def render(template: str, **values: Any) -> str:
     return _ENVIRONMENT.get_template(f"{template}.html").render(now=now, **values)
 
 
-def name_program(typed: str) -> None:
-    """Set what the commands on all pages begin with. Templates read it once, so it comes before the first."""
-    _ENVIRONMENT.globals["program"] = typed
+def set_program_name(program: str) -> None:
+    """Set the program name that pages show in commands. Call this before the first render."""
+    _ENVIRONMENT.globals["program"] = program
 
 
-def address(name: str) -> str:
+def asset_url(name: str) -> str:
     """Return a static file's URL, with a hash of the content: browsers can cache it for ever."""
     return f"{PREFIX}{name}?v={hashlib.sha256(ASSETS[name].content).hexdigest()[:12]}"
 
 
-def _json(value: Any) -> str:
+def _compact_json(value: Any) -> str:
     """Format a value as JSON on one line."""
     return json.dumps(value, ensure_ascii=False)
 
 
-def _lines(value: Any) -> str:
+def _indented_json(value: Any) -> str:
     """Format a value as JSON on several lines."""
     return json.dumps(value, ensure_ascii=False, indent=2)
 
 
-def _short(text: str, characters: int = _SHORT) -> str:
-    """Return the first line of a text that others wrote, cut to what fits into a row."""
+def _truncate(text: str, max_length: int = _MAX_SUMMARY_LENGTH) -> str:
+    """Return the first line of a string, truncated to fit a table row."""
     line = text.strip().partition("\n")[0]
-    return line if len(line) <= characters else f"{line[:characters].rstrip()}…"
+    return line if len(line) <= max_length else f"{line[:max_length].rstrip()}…"
 
 
 def _heading(text: str) -> str:
-    """Return a title with a capital, unless it begins with an event's type."""
+    """Capitalize a title, unless it starts with an event type."""
     return text if "." in text.partition(" ")[0] else text[:1].upper() + text[1:]
 
 
 def _sentence(text: str) -> str:
-    """Return a part of a line as a sentence."""
+    """Capitalize a phrase and end it with a period."""
     text = text.strip()
     return text[:1].upper() + text[1:] + ("" if not text or text.endswith((".", "!", "?", "…")) else ".")
 
 
 @pass_context
 def _you(context: Context, name: str | None) -> str | None:
-    """Return a person's name at the beginning of a sentence: `You` for who is signed in."""
+    """Return a user's name for the start of a sentence: `You` for the signed-in user."""
     return "You" if name and name == context["holder"].name else name
 
 
-def _shared(revision: Mapping[str, Any], found: Mapping[str, Any]) -> tuple[int, int] | None:
+def _traffic_share(revision: Mapping[str, Any], function: Mapping[str, Any]) -> tuple[int, int] | None:
     """Return a revision's number and its share of the traffic in percent; None if it has none."""
-    percent = texts.traffic_percent(found, revision)
+    percent = texts.traffic_percent(function, revision)
     return (revision["revision"], percent) if percent else None
 
 
-def _digest(text: str | None) -> str:
+def _short_digest(text: str | None) -> str:
     """Return a shortened digest."""
     return (text or "").rpartition(":")[2][:12]
 
@@ -109,41 +109,41 @@ _ENVIRONMENT: Final = Environment(
     lstrip_blocks=True,
 )
 _ENVIRONMENT.filters.update(
-    when=times.when,
-    age=times.when,
-    ahead=times.ahead,
+    when=times.past_time_element,
+    age=times.past_time_element,
+    ahead=times.future_time_element,
     awaited=texts.describe_wait,
     far=texts.format_progress,
-    span=times.span,
-    took=run_steps.took,
-    clock=times.clock,
+    span=times.format_long_duration,
+    took=run_steps.format_step_duration,
+    clock=times.format_time_of_day,
     duration=times.duration,
-    left=times.left,
-    short=_short,
+    left=times.format_remaining,
+    short=_truncate,
     heading=_heading,
     sentence=_sentence,
-    shared=_shared,
+    shared=_traffic_share,
     you=_you,
     reasoned=texts.change_reason,
     commit=texts.format_commit,
-    moment=times.full,
-    digest=_digest,
-    json=_json,
-    lines=_lines,
+    moment=times.format_timestamp,
+    digest=_short_digest,
+    json=_compact_json,
+    lines=_indented_json,
     kind=texts.short_event_type,
-    command_line=command_of,
+    command_line=format_command,
     quoted=shlex.quote,
     tuple=tuple,
-    numbered=plan_texts.numbered,
+    numbered=plan_texts.number_lines,
     run_title=texts.title_of,
     run_event=texts.event_of,
     run_error=failed_calls.message_of,
 )
 _ENVIRONMENT.globals.update(
     answer=texts.describe_callback_response,
-    asset=address,
-    chart_of_hours=graphs.hours,
-    count=graphs.count,
+    asset=asset_url,
+    chart_of_hours=graphs.hourly_sparkline,
+    count=graphs.format_count,
     deed=texts.describe_revision_change,
     differences=texts.differences,
     intention=texts.describe_intent,

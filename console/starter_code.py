@@ -1,6 +1,7 @@
-"""Functions to start from, for `kn-lambda init` and the console. Each works as it is.
+"""Starter functions for `kn-lambda init` and the console. Each works without changes.
 
-A template is a folder of `starters`: its code in each language, their packages, and what all of them share.
+A template is a folder in `starters`. It contains the code and dependency file for each language, and the
+shared files.
 """
 
 from collections.abc import Mapping
@@ -22,7 +23,7 @@ class Template:
     title: str
     about: str
     lacks: tuple[str, ...] = ()
-    """Languages that it cannot be written in."""
+    """Languages in which the template is not available."""
 
 
 @dataclass(frozen=True)
@@ -33,11 +34,11 @@ class Language:
     title: str
     file: str
     packages: str
-    """File that lists packages."""
+    """Name of the dependency file."""
     example: str
-    """A line of that file."""
+    """An example line of the dependency file."""
     empty: str = ""
-    """That file without packages; empty: it is not needed then."""
+    """Content of the dependency file without dependencies. Empty if the file is optional."""
 
 
 _NPM: Final = "package.json", '{"dependencies": {"dayjs": "1.11.19"}}'
@@ -73,7 +74,7 @@ class Starter:
     template: Template
     language: Language
     files: Mapping[str, str]
-    """Texts by their names."""
+    """File contents by file name."""
 
     @property
     def code(self) -> str:
@@ -82,12 +83,12 @@ class Starter:
 
     @property
     def packages(self) -> str:
-        """The list of its packages; empty: it needs none."""
+        """Content of the dependency file. Empty if there are no dependencies."""
         return self.files.get(self.language.packages, "")
 
     @property
     def spec(self) -> dict[str, Any]:
-        """What its function.yaml says."""
+        """The `spec` of its function.yaml."""
         text = self.files.get("function.yaml", "spec: {}")
         return dict(yaml.load(text, yaml.BaseLoader)["spec"])  # noqa: S506 - reads texts only, so `on` is no boolean
 
@@ -97,7 +98,7 @@ def resolve_template_name(name: str) -> str:
     return TEMPLATE_ALIASES.get(name, name)
 
 
-def starter(template: str, language: str) -> Starter:
+def load_starter(template: str, language: str) -> Starter:
     """Return a template in a language. Raises LookupError, which lists the allowed values."""
     template = resolve_template_name(template)
     if template not in TEMPLATES:
@@ -107,8 +108,8 @@ def starter(template: str, language: str) -> Starter:
         raise LookupError(
             f"template {template} is not available in {language}; allowed: {', '.join(allowed)}"
         )
-    written = LANGUAGES[language]
-    paths = (_FOLDER / template / name for name in (written.file, written.packages, *_SHARED))
-    files = {written.packages: written.empty} if written.empty else {}
+    selected = LANGUAGES[language]
+    paths = (_FOLDER / template / name for name in (selected.file, selected.packages, *_SHARED))
+    files = {selected.packages: selected.empty} if selected.empty else {}
     files |= {path.name: path.read_text("utf-8") for path in paths if path.exists()}
-    return Starter(TEMPLATES[template], written, files)
+    return Starter(TEMPLATES[template], selected, files)

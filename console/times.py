@@ -1,4 +1,4 @@
-"""Times and durations as the console shows them. Pure."""
+"""Formats times and durations for the console."""
 
 import datetime
 from typing import Final
@@ -13,44 +13,44 @@ DAY: Final = 24 * HOUR
 """Seconds."""
 
 
-def when(moment: str | None) -> str:
-    """Return an element with a time as people say it, and the full time as its title."""
-    if not moment:
+def past_time_element(timestamp: str | None) -> str:
+    """Return a `<time>` element with a relative time, and the full time as its title."""
+    if not timestamp:
         return ""
     now = datetime.datetime.now(datetime.UTC)
     return Markup('<time datetime="{0}" title="{1}">{2}</time>').format(
-        moment, full(moment), texts.format_past_time(moment, now)
+        timestamp, format_timestamp(timestamp), texts.format_past_time(timestamp, now)
     )
 
 
-def left(moment: str) -> str:
+def format_remaining(timestamp: str) -> str:
     """Return how long it is until a time, such as `48 minutes`."""
     now = datetime.datetime.now(datetime.UTC)
-    minutes = max(0, int((datetime.datetime.fromisoformat(moment) - now).total_seconds() // 60))
+    minutes = max(0, int((datetime.datetime.fromisoformat(timestamp) - now).total_seconds() // 60))
     for unit, size in (("day", 1440), ("hour", 60)):
         if minutes >= 2 * size:
             return f"{minutes // size} {unit}s"
     return "1 minute" if minutes == 1 else f"{minutes} minutes"
 
 
-def ahead(moment: str) -> str:
-    """Return an element with a time to come, as `when` does."""
+def future_time_element(timestamp: str) -> str:
+    """Return a `<time>` element for a time in the future."""
     now = datetime.datetime.now(datetime.UTC)
     return Markup('<time datetime="{0}" title="{1}">{2}</time>').format(
-        moment, full(moment), texts.format_future_time(moment, now)
+        timestamp, format_timestamp(timestamp), texts.format_future_time(timestamp, now)
     )
 
 
-def full(moment: str | None) -> str:
-    """Format a time of RFC 3339 for display."""
-    if not moment:
+def format_timestamp(timestamp: str | None) -> str:
+    """Format an RFC 3339 timestamp for display."""
+    if not timestamp:
         return ""
-    return f"{datetime.datetime.fromisoformat(moment).astimezone(datetime.UTC):%Y-%m-%d %H:%M:%S} UTC"
+    return f"{datetime.datetime.fromisoformat(timestamp).astimezone(datetime.UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
-def clock(moment: str) -> str:
-    """Format a time of RFC 3339 as the time of day in UTC."""
-    return f"{datetime.datetime.fromisoformat(moment).astimezone(datetime.UTC):%H:%M:%S}"
+def format_time_of_day(timestamp: str) -> str:
+    """Format an RFC 3339 timestamp as the time of day in UTC."""
+    return f"{datetime.datetime.fromisoformat(timestamp).astimezone(datetime.UTC):%H:%M:%S}"
 
 
 def duration(milliseconds: float) -> str:
@@ -58,9 +58,9 @@ def duration(milliseconds: float) -> str:
     return texts.format_duration(milliseconds / 1000)
 
 
-def span(value: float) -> str:
-    """Format a duration that may be one of days."""
+def format_long_duration(seconds: float) -> str:
+    """Format a duration in seconds, minutes, hours or days."""
     for unit, name in ((DAY, "days"), (HOUR, "hours"), (MINUTE, "min")):
-        if value >= 2 * unit:
-            return f"{value / unit:.0f} {name}"
-    return texts.format_duration(value)
+        if seconds >= 2 * unit:
+            return f"{seconds / unit:.0f} {name}"
+    return texts.format_duration(seconds)

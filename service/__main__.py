@@ -61,9 +61,9 @@ def application(settings: Settings) -> Starlette:
     if settings.automation.drift.checks_per_minute:
         metrics.registry.register(Scraped(of_drift, automation.drift.counts))
     if settings.http.console_program:
-        from console.rendering import name_program
+        from console.rendering import set_program_name
 
-        name_program(settings.http.console_program)
+        set_program_name(settings.http.console_program)
     settle_memory()
     return app
 

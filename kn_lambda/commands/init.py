@@ -4,7 +4,7 @@ import shlex
 from argparse import Namespace
 from pathlib import Path
 
-from console.starter_code import starter
+from console.starter_code import load_starter
 from kn_lambda import function_names
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
@@ -17,7 +17,7 @@ def init(given: Namespace, output: Output) -> None:
         raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "choose another folder name")
     function_names.of_folder(folder)
     try:
-        chosen = starter(given.template, given.language)
+        chosen = load_starter(given.template, given.language)
         if not given.plan:
             folder.mkdir(parents=True, exist_ok=True)
     except LookupError as error:

@@ -24,7 +24,7 @@ from automation.function_stacks.function_list import Query
 from automation.source import build_context
 from automation.source.build_context import File
 from automation.source.code import CHUNK_BYTES
-from console.starter_code import LANGUAGES, TEMPLATES, Starter, starter
+from console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
 from service.console_pages.change import answer_to, event_of, planned, result_page
 from service.console_pages.responses import Console, redirect_to
 from service.errors import NotFound
@@ -247,7 +247,7 @@ def _function(name: str) -> FunctionId:
 def _chosen(given: Mapping[str, str]) -> Starter:
     """Return the starter that a form names. Raises InvalidEvent."""
     try:
-        return starter(given.get("template", "call"), given.get("language", "python"))
+        return load_starter(given.get("template", "call"), given.get("language", "python"))
     except LookupError as error:
         raise InvalidEvent(str(error)) from None
 

@@ -21,7 +21,7 @@ from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import LEGACY, NEWER, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.runs.record import run_id
-from console.event_form import Form, call_data, fields_of
+from console.event_form import Form, fields_of, invocation_data
 from service import strict_json
 from service.console_pages.change import answer_to, event_of, planned, said, sent
 from service.console_pages.responses import Console, problems_of
@@ -96,7 +96,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def call(request: Request) -> Response:
         given = await console.form(request)
         try:
-            data = call_data(given.get("payload", "null"), strict_json.loads)
+            data = invocation_data(given.get("payload", "null"), strict_json.loads)
             event = event_of(
                 {"type": f"{NEWER}invoke.sync", "subject": given.get("function", ""), "data": data}
             )
@@ -192,7 +192,7 @@ async def _form(
         form=form.data,
         texts=texts,
         text=text,
-        problems=form.places(problems, whole=text is not None),
+        problems=form.group_errors(problems, whole=text is not None),
         functions=await _functions(console),
     )
 

@@ -20,7 +20,7 @@ from automation.functions import texts
 from automation.functions.failed_calls import group_failures
 from automation.functions.status import Reason, status_of
 from automation.runs.record import DURABLE, JOB
-from console.graphs import Calls, Pin, count, pins_of
+from console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.failed_code import lines_at
 from service.console_pages.function_log import RecentLines
 from service.console_pages.functions import day_of
@@ -145,14 +145,14 @@ async def _calls(automation: Automation, function: FunctionId) -> str:
         history = await automation.calls.of(function)
     except PlatformError:
         return ""
-    return count(_sum(history.calls))
+    return format_count(_sum(history.calls))
 
 
 @dataclass(frozen=True, kw_only=True)
 class Drawn:
     """A chart with figures, or the text in their place."""
 
-    chart: Calls | None = None
+    chart: InvocationChart | None = None
     figures: Mapping[str, str] | None = None
     errors: int = 0
     """Failed calls."""
@@ -180,12 +180,12 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
     slow = [value for value in history.slow if math.isfinite(value)]
     errors = int(_sum(history.errors))
     figures = {
-        "Invocations": count(_sum(history.calls)),
-        "Failed": count(errors),
+        "Invocations": format_count(_sum(history.calls)),
+        "Failed": format_count(errors),
         **({"p95 latency": "about " + texts.format_duration(max(slow))} if slow else {}),
-        "Replicas": count(history.instances[-1]) if history.instances else "0",
+        "Replicas": format_count(history.instances[-1]) if history.instances else "0",
     }
-    chart = Calls.of(history.calls, history.errors, _pins(found, _HOUR))
+    chart = InvocationChart.of(history.calls, history.errors, _pins(found, _HOUR))
     return Drawn(chart=chart, figures=figures, errors=errors)
 
 
@@ -197,10 +197,12 @@ async def drawn_day(automation: Automation, function: FunctionId, found: Mapping
         return Drawn(instead=f"Unavailable: {error.message}")
     if not (own and any(own.calls)):
         return Drawn(instead="No invocations recorded in the last 24 hours.", quiet=True)
-    chart = Calls(calls=own.calls, errors=own.errors, pins=_pins(found, HOURS * _HOUR), is_day=True)
+    chart = InvocationChart(calls=own.calls, errors=own.errors, pins=_pins(found, HOURS * _HOUR), is_day=True)
     errors = int(_sum(own.errors))
     return Drawn(
-        chart=chart, figures={"Invocations": count(_sum(own.calls)), "Failed": count(errors)}, errors=errors
+        chart=chart,
+        figures={"Invocations": format_count(_sum(own.calls)), "Failed": format_count(errors)},
+        errors=errors,
     )
 
 

@@ -33,7 +33,7 @@ from automation.runs.record import (
     Run,
     milliseconds,
 )
-from console.run_steps import Times, tree
+from console.run_steps import Timeline, tree
 from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
 from service.console_pages.function_log import LogLine, line_of
@@ -151,7 +151,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "run": run,
             "message": message_of(run),
             "steps": tree(run["steps"]),
-            "times": Times(run, datetime.datetime.now(datetime.UTC)),
+            "times": Timeline(run, datetime.datetime.now(datetime.UTC)),
             "failed": broke,
             "lines": lines or await failed_lines(automation, run),
             "others": [one for one in runs if one["kind"] == DURABLE and one["id"] != found.id][:SHOWN],

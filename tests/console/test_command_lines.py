@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from console.command_lines import command_of
+from console.command_lines import format_command
 from kn_lambda.flags import parser
 
 
@@ -22,7 +22,7 @@ from kn_lambda.flags import parser
 )
 def test_commands_shown_for_an_event_are_valid_for_kn_lambda(kind, data, command):
     event = {"type": f"io.knative.lambda.{kind}", "subject": "acme/hello", "data": data}
-    found = command_of(event)
+    found = format_command(event)
 
     if command:
         assert found == command

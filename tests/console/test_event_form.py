@@ -6,7 +6,7 @@ from automation import schemas
 from automation.errors import InvalidEvent
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import TYPES
-from console.event_form import Form, call_data, fields_of
+from console.event_form import Form, fields_of, invocation_data
 from service import strict_json
 
 NEWER = "io.knative.lambda."
@@ -134,7 +134,7 @@ def test_fields_that_are_needed_come_first():
 
 
 def test_the_payload_of_a_call_is_typed_as_json():
-    assert call_data('{"a": 1}', strict_json.loads) == '{"payload": {"a": 1}}'
+    assert invocation_data('{"a": 1}', strict_json.loads) == '{"payload": {"a": 1}}'
 
     with pytest.raises(InvalidEvent, match="malformed JSON at line 1 column 1; strings must be quoted"):
-        call_data("Ada", strict_json.loads)
+        invocation_data("Ada", strict_json.loads)

@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from console.graphs import Calls, Pin, hours, pins_of
+from console.graphs import InvocationChart, Pin, hourly_sparkline, pins_of
 
 NAN = math.nan
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -15,7 +15,7 @@ NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 
 def drawn(calls, errors=(), pins=()):
     """Return a chart's words, and the parts of it by their class."""
-    root = ElementTree.fromstring(Calls(calls=calls, errors=errors, pins=pins).svg)
+    root = ElementTree.fromstring(InvocationChart(calls=calls, errors=errors, pins=pins).svg)
     assert root.get("role") == "img"
     assert all("style" not in one.attrib for one in root.iter())
     found = {}
@@ -52,14 +52,14 @@ def test_bars_of_failures_are_visible_among_many_calls():
 
 
 def test_a_lists_chart_has_a_bar_for_each_hour_with_calls():
-    chart = ElementTree.fromstring(hours((0, 100_000, 50_000), (0, 0, 1)))
+    chart = ElementTree.fromstring(hourly_sparkline((0, 100_000, 50_000), (0, 0, 1)))
 
     assert chart.get("aria-label") == "150,000 invocations, 1 failed"
     assert {bars.get("class"): bars.get("d") for bars in chart} == {
         "calls": "M6 28V0M10 28V14",
         "fails": "M10 28V23",
     }
-    assert list(ElementTree.fromstring(hours((0, 0), (0, 0)))) == []
+    assert list(ElementTree.fromstring(hourly_sparkline((0, 0), (0, 0)))) == []
 
 
 def test_a_deployment_is_pinned_where_it_was_and_labels_do_not_overlap():
@@ -76,7 +76,7 @@ def test_a_deployment_is_pinned_where_it_was_and_labels_do_not_overlap():
 
 
 def test_texts_are_never_markup():
-    svg = Calls(calls=[1], errors=[], pins=[Pin("<b>&\"'", 5)]).svg
+    svg = InvocationChart(calls=[1], errors=[], pins=[Pin("<b>&\"'", 5)]).svg
 
     assert "<b>" not in svg
     assert not re.search(r"style=", svg)
@@ -86,6 +86,6 @@ def test_texts_are_never_markup():
 def test_a_chart_begins_at_the_quarter_of_an_hour_with_the_first_call(first, minutes, pin):
     calls = [0] * first + [1] * (60 - first)
 
-    chart = Calls.of(calls, [0] * 60, [Pin("revision 2", 90)])
+    chart = InvocationChart.of(calls, [0] * 60, [Pin("revision 2", 90)])
 
     assert (len(chart.calls), sum(chart.calls), round(chart.pins[0].at)) == (minutes, 60 - first, pin)

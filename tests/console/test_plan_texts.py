@@ -3,13 +3,13 @@
 import pytest
 
 from automation.functions.texts import describe_intent
-from console.plan_texts import numbered
+from console.plan_texts import number_lines
 
 
 def test_lines_have_the_numbers_of_the_file_that_they_are_in():
     hunks = ["@@ -1,2 +1,2 @@", " a", "-b", "+c", "@@ -9 +9,2 @@", " x", "+y"]
 
-    assert [tuple(line) for line in numbered(hunks)] == [
+    assert [tuple(line) for line in number_lines(hunks)] == [
         ("span", 1, "a"),
         ("del", 2, "b"),
         ("ins", 2, "c"),

@@ -1,7 +1,7 @@
 """Pages that are made of templates, and the addresses of their styles and scripts."""
 
 from console import rendering
-from console.rendering import ASSETS, Asset, address, render
+from console.rendering import ASSETS, Asset, asset_url, render
 
 
 def test_values_are_never_markup():
@@ -12,11 +12,11 @@ def test_values_are_never_markup():
 
 
 def test_the_address_of_a_file_changes_with_its_content(monkeypatch):
-    before = address("console.css")
+    before = asset_url("console.css")
     monkeypatch.setitem(rendering.ASSETS, "console.css", Asset(b"body {}", "text/css"))
 
     assert before.startswith("/console/static/console.css?v=")
-    assert address("console.css") != before
+    assert asset_url("console.css") != before
 
 
 def test_each_file_has_its_type():

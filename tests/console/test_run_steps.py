@@ -5,8 +5,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from console.run_steps import Times, took, tree
-from console.times import span
+from console.run_steps import Timeline, format_step_duration, tree
+from console.times import format_long_duration
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 
@@ -30,7 +30,7 @@ def drawn(steps, state="waiting", began=None, ended=None):
         "began_at": began or at(hours=1),
         "ended_at": ended,
     }
-    root = ElementTree.fromstring(Times(run, NOW).svg)
+    root = ElementTree.fromstring(Timeline(run, NOW).svg)
     assert all("style" not in one.attrib for one in root.iter())
     bars = [(one.get("class"), one.get("x"), one.get("width")) for one in root.iter("rect")]
     return root.get("aria-label"), bars, [one.text for one in root.iter("text")]
@@ -76,6 +76,11 @@ def test_steps_stand_within_the_one_that_they_are_a_part_of():
 
 
 def test_steps_have_a_duration_where_it_is_known():
-    assert took(step(ended=at())) == "12:00:00"
-    assert took(step(began=at(seconds=9), ended=at(), attempts=3)) == "9.0 s, 3 attempts"
-    assert [span(value) for value in (0.2, 300, 7200, 200_000)] == ["200 ms", "5 min", "2 hours", "2 days"]
+    assert format_step_duration(step(ended=at())) == "12:00:00"
+    assert format_step_duration(step(began=at(seconds=9), ended=at(), attempts=3)) == "9.0 s, 3 attempts"
+    assert [format_long_duration(value) for value in (0.2, 300, 7200, 200_000)] == [
+        "200 ms",
+        "5 min",
+        "2 hours",
+        "2 days",
+    ]

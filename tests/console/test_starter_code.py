@@ -4,7 +4,7 @@ import pytest
 
 from automation.source.code import in_memory
 from automation.source.languages import detect
-from console.starter_code import LANGUAGES, TEMPLATES, starter
+from console.starter_code import LANGUAGES, TEMPLATES, load_starter
 from kn_lambda.flags import FLAGS
 
 
@@ -18,7 +18,7 @@ from kn_lambda.flags import FLAGS
     ],
 )
 def test_a_build_finds_the_handler_or_the_application(template, language):
-    chosen = starter(template, language)
+    chosen = load_starter(template, language)
 
     found = detect(in_memory({name: text.encode() for name, text in chosen.files.items()}))
 
@@ -27,7 +27,7 @@ def test_a_build_finds_the_handler_or_the_application(template, language):
 
 @pytest.mark.parametrize(("alias", "name"), [("request", "http"), ("clock", "cron"), ("steps", "workflow")])
 def test_former_template_names_are_aliases(alias, name):
-    assert starter(alias, "python") == starter(name, "python")
+    assert load_starter(alias, "python") == load_starter(name, "python")
 
 
 def test_init_offers_all_of_them():

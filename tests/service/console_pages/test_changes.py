@@ -5,7 +5,7 @@ import re
 
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
-from console.starter_code import starter
+from console.starter_code import load_starter
 from tests.service.console_world import HOSTILE, form_of, shows, words
 from tests.service.messages import DELETE, NEWER
 from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
@@ -164,7 +164,12 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
         ("poem", "cobol", "parser.py", "Hello, "),
     ]:
         shows(await author.get(f"{NEW}?template={template}&language={language}"), *shown, 'value="acme/"')
-    given = {"name": "acme/vat", "language": "python", "code": starter("call", "python").code, "packages": ""}
+    given = {
+        "name": "acme/vat",
+        "language": "python",
+        "code": load_starter("call", "python").code,
+        "packages": "",
+    }
     given |= {"variables": "CURRENCY=CHF\nRATE = 8.1 ", "schedule": "0 2 * * *", "timeout": "20"}
 
     page = await author.post(NEW, data={**given, "reason": "adds VAT"})
@@ -176,7 +181,7 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
     assert wanted["env"] == {"CURRENCY": "CHF", "HANDLER_EVENT": "data", "RATE": "8.1"}
     assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
     for template, setting, on in [("event", "on", "order.paid"), ("workflow", "durable", "")]:
-        code = starter(template, "python").code
+        code = load_starter(template, "python").code
         await author.post(
             NEW, data={"name": f"acme/{template}", "template": template, "code": code, "on": on}
         )
@@ -198,7 +203,7 @@ async def test_a_refused_function_keeps_its_form_and_a_deleted_one_frees_its_nam
         shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
 
     await hello.send(hello.delete())
-    given = {"name": "acme/hello", "language": "go", "code": starter("call", "go").code}
+    given = {"name": "acme/hello", "language": "go", "code": load_starter("call", "go").code}
     assert (await author.post(NEW, data=given)).url.path == HELLO
 
 
