@@ -1,11 +1,12 @@
 """Checks whether a cluster meets a stack's requirements, and prints installation commands.
 
-It changes nothing.
+The doctor changes nothing. It checks the Kubernetes version, permissions, operators, free capacity, the
+StorageClass, the gateway's location, conditional writes in non-AWS storage, and Secret encryption in etcd
+where that is visible.
 
-It looks at Kubernetes' version, the account's rights, operators, free room, a StorageClass, where the gateway
-of functions is, whether storage outside of AWS can hold durable runs, and whether Secrets are encrypted in
-etcd, as far as that can be seen. After the first `up` it also names objects that are gone, are being deleted
-or do not work, such as RabbitMQ, and says whether network policies are enforced: the service tries a
-connection that they close. Operators are recognised by the name of their Deployment or image; others count as
+After the first `up` it also reports objects that are missing, terminating or not ready. It reports whether
+NetworkPolicies are enforced, which the control plane tests with a connection that they should block.
+
+Operators are recognised by their Deployment or image name. An operator with another name is reported as
 missing.
 """

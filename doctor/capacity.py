@@ -11,29 +11,29 @@ from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from kubernetes_client.rest import NotFound
 
-DISPATCHED: Final[Mapping[str, int]] = {"Broker": 2, "Trigger": 1, "RabbitmqSource": 1}
+DISPATCHER_PODS: Final[Mapping[str, int]] = {"Broker": 2, "Trigger": 1, "RabbitmqSource": 1}
 """Pods that eventing-rabbitmq creates. A Broker has an ingress and a dead letter dispatcher."""
 _DISPATCHER: Final = "rabbitmq.eventing.knative.dev"
 _GIB: Final = 1024**3
-_COMES_AND_GOES: Final = frozenset({"serving.knative.dev/service", "batch.kubernetes.io/job-name"})
+_TEMPORARY_POD_LABELS: Final = frozenset({"serving.knative.dev/service", "batch.kubernetes.io/job-name"})
 """Labels of temporary pods: those of functions and builds."""
-_ON_DEMAND: Final = "/api/v1/namespaces/kube-system/configmaps/cluster-autoscaler-status"
+_AUTOSCALER_STATUS_PATH: Final = "/api/v1/namespaces/kube-system/configmaps/cluster-autoscaler-status"
 
 
 @dataclass(frozen=True, order=True)
-class Room:
+class Resources:
     """CPU in cores and memory in GiB."""
 
     cores: float
     gib: float
 
-    def __add__(self, other: "Room") -> "Room":
-        return Room(self.cores + other.cores, self.gib + other.gib)
+    def __add__(self, other: "Resources") -> "Resources":
+        return Resources(self.cores + other.cores, self.gib + other.gib)
 
-    def __sub__(self, other: "Room") -> "Room":
-        return Room(self.cores - other.cores, self.gib - other.gib)
+    def __sub__(self, other: "Resources") -> "Resources":
+        return Resources(self.cores - other.cores, self.gib - other.gib)
 
-    def holds(self, other: "Room") -> bool:
+    def can_fit(self, other: "Resources") -> bool:
         """Return whether the other fits in."""
         return self.cores >= other.cores and self.gib >= other.gib
 
@@ -41,106 +41,124 @@ class Room:
         return f"{self.cores:.1f} cores and {self.gib:.1f} GiB"
 
 
-NONE: Final = Room(0, 0)
+ZERO: Final = Resources(0, 0)
 
 
-def asked(manifests: Sequence[Manifest]) -> list[Room]:
+def pod_requests(manifests: Sequence[Manifest]) -> list[Resources]:
     """Return the requests of each permanent pod of these objects."""
-    fewest = {
-        one["spec"]["scaleTargetRef"]["name"]: one["spec"]["minReplicas"]
-        for one in manifests
-        if one["kind"] == "HorizontalPodAutoscaler"
+    min_replicas = {
+        autoscaler["spec"]["scaleTargetRef"]["name"]: autoscaler["spec"]["minReplicas"]
+        for autoscaler in manifests
+        if autoscaler["kind"] == "HorizontalPodAutoscaler"
     }
-    return [pod for manifest in manifests for pod in _pods(manifest, fewest)]
+    return [pod for manifest in manifests for pod in _pods(manifest, min_replicas)]
 
 
-def _pods(manifest: Manifest, fewest: Mapping[str, int]) -> Iterator[Room]:
+def _pods(manifest: Manifest, min_replicas: Mapping[str, int]) -> Iterator[Resources]:
     kind, spec = str(manifest["kind"]), manifest.get("spec", {})
     if kind == "Deployment":
-        pods = spec.get("replicas") or fewest.get(manifest["metadata"]["name"], 1)
+        pods = spec.get("replicas") or min_replicas.get(manifest["metadata"]["name"], 1)
         yield from [_requests(spec["template"]["spec"]["containers"])] * pods
     elif kind == "RabbitmqCluster":
         yield from [_requests([spec])] * spec["replicas"]
-    elif kind in DISPATCHED:
+    elif kind in DISPATCHER_PODS:
         annotations = manifest["metadata"].get("annotations", {})
-        asked = {name: annotations.get(f"{_DISPATCHER}/{name}-request", "0") for name in ("cpu", "memory")}
-        yield from [_room(asked)] * DISPATCHED[kind]
+        quantities = {
+            name: annotations.get(f"{_DISPATCHER}/{name}-request", "0") for name in ("cpu", "memory")
+        }
+        yield from [_parse_resources(quantities)] * DISPATCHER_PODS[kind]
 
 
-def _requests(containers: Iterable[Manifest]) -> Room:
-    return sum((_room((one.get("resources") or {}).get("requests") or {}) for one in containers), NONE)
+def _requests(containers: Iterable[Manifest]) -> Resources:
+    return sum(
+        (
+            _parse_resources((container.get("resources") or {}).get("requests") or {})
+            for container in containers
+        ),
+        ZERO,
+    )
 
 
-def _room(quantities: Mapping[str, str]) -> Room:
-    from kubernetes.utils.quantity import parse_quantity  # 0.2 s, and only where there is a cluster
+def _parse_resources(quantities: Mapping[str, str]) -> Resources:
+    from kubernetes.utils.quantity import parse_quantity  # Imported lazily: it takes 0.2 s.
 
     parse: Callable[[str], Decimal] = parse_quantity
-    return Room(float(parse(quantities.get("cpu", "0"))), float(parse(quantities.get("memory", "0"))) / _GIB)
+    return Resources(
+        float(parse(quantities.get("cpu", "0"))), float(parse(quantities.get("memory", "0"))) / _GIB
+    )
 
 
-def free(nodes: Iterable[Manifest], pods: Iterable[Manifest], own: frozenset[str]) -> list[Room]:
+def free_capacity(
+    nodes: Iterable[Manifest], pods: Iterable[Manifest], own_namespaces: frozenset[str]
+) -> list[Resources]:
     """Return the free capacity of each schedulable node.
 
-    Pods in the `own` namespaces count as free, because the environment requests their resources again.
+    Pods in `own_namespaces` count as free capacity, because the environment requests their resources again.
     """
-    found = {
-        node["metadata"]["name"]: _room(node["status"]["allocatable"])
+    by_node = {
+        node["metadata"]["name"]: _parse_resources(node["status"]["allocatable"])
         for node in nodes
         if not node["spec"].get("unschedulable")
     }
     for pod in pods:
         meta, node = pod["metadata"], pod["spec"].get("nodeName")
-        lasting = meta["namespace"] in own and not _COMES_AND_GOES & meta.get("labels", {}).keys()
-        if node in found and not lasting and pod["status"].get("phase") not in ("Succeeded", "Failed"):
-            found[node] -= _requests(pod["spec"]["containers"])
-    return list(found.values())
+        is_permanent = (
+            meta["namespace"] in own_namespaces and not _TEMPORARY_POD_LABELS & meta.get("labels", {}).keys()
+        )
+        if node in by_node and not is_permanent and pod["status"].get("phase") not in ("Succeeded", "Failed"):
+            by_node[node] -= _requests(pod["spec"]["containers"])
+    return list(by_node.values())
 
 
-def without_place(pods: Iterable[Room], nodes: Iterable[Room]) -> list[Room]:
+def unschedulable_pods(pods: Iterable[Resources], nodes: Iterable[Resources]) -> list[Resources]:
     """Return the pods that fit on no node.
 
     The largest are placed first, each on the node with most free capacity.
     """
-    left, nowhere = list(nodes), []
+    remaining, unschedulable = list(nodes), []
     for pod in sorted(pods, reverse=True):
-        left.sort(reverse=True)
-        place = next((index for index, node in enumerate(left) if node.holds(pod)), None)
-        if place is None:
-            nowhere.append(pod)
+        remaining.sort(reverse=True)
+        node_index = next((index for index, node in enumerate(remaining) if node.can_fit(pod)), None)
+        if node_index is None:
+            unschedulable.append(pod)
         else:
-            left[place] -= pod
-    return nowhere
+            remaining[node_index] -= pod
+    return unschedulable
 
 
-def _makes_nodes(cluster: Cluster) -> bool:
+def _has_node_autoscaler(cluster: Cluster) -> bool:
     if cluster.kind("karpenter.sh/v1", "NodePool"):
         return True
     try:
-        return bool(cluster.client.get(_ON_DEMAND))
+        return bool(cluster.client.get(_AUTOSCALER_STATUS_PATH))
     except NotFound:
         return False
 
 
-def free_room(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def check_capacity(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether the environment's pods and one build fit on the nodes."""
-    wanted = asked(manifests)
-    own = frozenset(one["metadata"].get("namespace", "") for one in manifests if asked([one]))
-    nodes = free(cluster.nodes, cluster.pods, own)
+    requests = pod_requests(manifests)
+    own_namespaces = frozenset(
+        manifest["metadata"].get("namespace", "") for manifest in manifests if pod_requests([manifest])
+    )
+    nodes = free_capacity(cluster.nodes, cluster.pods, own_namespaces)
     pod = EXECUTOR_COMPUTE + MONITOR_COMPUTE
-    build = Room(pod.cpu_requests / 1000, pod.memory_requests / 1024)
-    found = f"{len(wanted)} pods request {sum(wanted, NONE)}; free: {sum(nodes, NONE)} (nodes: {len(nodes)})"
-    nowhere = len(without_place(wanted, nodes))
-    if not nowhere and not without_place([*wanted, build], nodes):
-        yield Finding("room", State.OK, found)
-    elif _makes_nodes(cluster):
-        yield Finding("room", State.OK, f"{found}; this cluster adds nodes on demand")
-    elif nowhere:
+    build = Resources(pod.cpu_requests / 1000, pod.memory_requests / 1024)
+    summary = (
+        f"{len(requests)} pods request {sum(requests, ZERO)}; free: {sum(nodes, ZERO)} (nodes: {len(nodes)})"
+    )
+    unschedulable = len(unschedulable_pods(requests, nodes))
+    if not unschedulable and not unschedulable_pods([*requests, build], nodes):
+        yield Finding("room", State.OK, summary)
+    elif _has_node_autoscaler(cluster):
+        yield Finding("room", State.OK, f"{summary}; this cluster adds nodes on demand")
+    elif unschedulable:
         yield Finding(
             "room",
             State.MISSING,
-            f"{found}; {nowhere} pods do not fit on any node",
+            f"{summary}; {unschedulable} pods do not fit on any node",
             "add a node, or use larger nodes",
         )
     else:
-        lack = f"{found}; there is no capacity left for a build, which requests {build}"
-        yield Finding("room", State.MISSING, lack, "add a node, or use larger nodes")
+        problem = f"{summary}; there is no capacity left for a build, which requests {build}"
+        yield Finding("room", State.MISSING, problem, "add a node, or use larger nodes")

@@ -1,4 +1,4 @@
-"""A cluster, its lists loaded on first use, and checks of its version, rights and volumes."""
+"""A lazily loaded view of a cluster, and checks of its version, permissions and volumes."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
@@ -11,7 +11,7 @@ from kubernetes_client.rest import Client
 
 Manifest = dict[str, Any]
 
-OLDEST: Final = 30
+MIN_MINOR_VERSION: Final = 30
 """Minimum minor version of Kubernetes 1.x: the first with stable ValidatingAdmissionPolicies."""
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
@@ -54,44 +54,47 @@ class Cluster:
         """Return a kind if the cluster serves it in this version."""
         return self._kinds.kind(api_version, kind)
 
-    def may(self, **attributes: str) -> bool:
+    def is_allowed(self, **attributes: str) -> bool:
         """Return whether the user has a permission, by the attributes of a SelfSubjectAccessReview."""
         review = {
             "apiVersion": "authorization.k8s.io/v1",
             "kind": "SelfSubjectAccessReview",
             "spec": {"resourceAttributes": attributes},
         }
-        answer = self.client.create("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", review)
-        return bool(answer["status"]["allowed"])
+        response = self.client.create("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", review)
+        return bool(response["status"]["allowed"])
 
 
-def version(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def check_version(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check Kubernetes' version."""
     name = cluster.version["gitVersion"]
-    if cluster.minor >= OLDEST:
+    if cluster.minor >= MIN_MINOR_VERSION:
         yield Finding("Kubernetes", State.OK, name)
     else:
-        yield Finding("Kubernetes", State.MISSING, f"{name} is too old", f"upgrade it to 1.{OLDEST} or newer")
+        yield Finding(
+            "Kubernetes", State.MISSING, f"{name} is too old", f"upgrade it to 1.{MIN_MINOR_VERSION} or newer"
+        )
 
 
-def storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def check_storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether RabbitMQ's volumes have a StorageClass."""
     classes = {
-        one["metadata"]["name"]: one for one in cluster.client.pages("/apis/storage.k8s.io/v1/storageclasses")
+        storage_class["metadata"]["name"]: storage_class
+        for storage_class in cluster.client.pages("/apis/storage.k8s.io/v1/storageclasses")
     }
     default = sorted(
         name
-        for name, one in classes.items()
-        if one["metadata"].get("annotations", {}).get(DEFAULT_CLASS) == "true"
+        for name, storage_class in classes.items()
+        if storage_class["metadata"].get("annotations", {}).get(DEFAULT_CLASS) == "true"
     )
     for manifest in manifests:
         if manifest["kind"] != "RabbitmqCluster":
             continue
-        named = manifest["spec"].get("persistence", {}).get("storageClassName", "")
-        if named in classes or (not named and default):
-            yield Finding("storage class", State.OK, named or f"{default[0]} (default)")
+        class_name = manifest["spec"].get("persistence", {}).get("storageClassName", "")
+        if class_name in classes or (not class_name and default):
+            yield Finding("storage class", State.OK, class_name or f"{default[0]} (default)")
         else:
-            others = (
+            hint = (
                 f"; available: {', '.join(sorted(classes))}"
                 if classes
                 else "; the cluster has no StorageClasses"
@@ -99,32 +102,35 @@ def storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
             yield Finding(
                 "storage class",
                 State.MISSING,
-                (f"StorageClass {named} not found" if named else "no default StorageClass") + others,
+                (f"StorageClass {class_name} not found" if class_name else "no default StorageClass") + hint,
                 "python -m engine config set rabbitmqStorageClass NAME",
             )
 
 
-def rights(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def check_permissions(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether the user may create, change and delete the stack's objects."""
-    if cluster.may(verb="*", group="*", resource="*"):
+    if cluster.is_allowed(verb="*", group="*", resource="*"):
         yield Finding("rights", State.OK, "the account has all permissions")
         return
-    places = {(one["apiVersion"], one["kind"], one["metadata"].get("namespace", "")) for one in manifests}
-    refused = []
-    for api_version, name, namespace in sorted(places):
+    targets = {
+        (manifest["apiVersion"], manifest["kind"], manifest["metadata"].get("namespace", ""))
+        for manifest in manifests
+    }
+    denied = []
+    for api_version, name, namespace in sorted(targets):
         kind = cluster.kind(api_version, name)
         if kind is None:  # The missing operator has its own finding.
             continue
-        asked = {
+        attributes = {
             "group": kind.group,
             "resource": kind.plural,
             "namespace": namespace if kind.namespaced else "",
         }
-        verbs = [verb for verb in _VERBS if not cluster.may(verb=verb, **asked)]
+        verbs = [verb for verb in _VERBS if not cluster.is_allowed(verb=verb, **attributes)]
         if verbs:
-            refused.append(f"{'/'.join(verbs)} {name}" + (f" in {namespace}" if namespace else ""))
-    if refused:
+            denied.append(f"{'/'.join(verbs)} {name}" + (f" in {namespace}" if namespace else ""))
+    if denied:
         remedy = "use an account with these permissions, for example with the ClusterRole cluster-admin"
-        yield Finding("rights", State.MISSING, f"the account cannot {', '.join(refused)}", remedy)
+        yield Finding("rights", State.MISSING, f"the account cannot {', '.join(denied)}", remedy)
     else:
         yield Finding("rights", State.OK, "the account can create, update and delete this stack's objects")

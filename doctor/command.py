@@ -38,18 +38,20 @@ _LABELS: Final = {"rights": "permissions", "room": "capacity", "Knative's operat
 """Table labels of the checks whose name in JSON output is different."""
 
 _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]]] = {
-    "Kubernetes": cluster.version,
-    "rights": cluster.rights,
-    "operators": lambda found, manifests: operators.look(found, operators.needed(manifests)),
-    "room": capacity.free_room,
-    "storage class": cluster.storage_class,
-    "network policies": network.policies,
-    "Cilium": network.cilium,
-    "gateway": network.gateway,
-    "public addresses": public_addresses.lacks,
-    "storage": object_storage.creations,
-    "Secrets at rest": secrets_at_rest.encryption,
-    "environment": environment.objects,
+    "Kubernetes": cluster.check_version,
+    "rights": cluster.check_permissions,
+    "operators": lambda found, manifests: operators.check_operators(
+        found, operators.required_kinds(manifests)
+    ),
+    "room": capacity.check_capacity,
+    "storage class": cluster.check_storage_class,
+    "network policies": network.check_policies,
+    "Cilium": network.check_cilium,
+    "gateway": network.check_gateway,
+    "public addresses": public_addresses.check_public_addresses,
+    "storage": object_storage.check_conditional_writes,
+    "Secrets at rest": secrets_at_rest.check_encryption,
+    "environment": environment.check_objects,
     # Last, because it puts the storage's credentials into this process's environment.
     "public functions": outdated_wrappers.check,
 }
@@ -57,28 +59,28 @@ _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Fin
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run all checks. Return 0 only if the cluster meets the stack's requirements."""
-    own = own_command(os.environ)
-    given = _parser("python -m doctor" if own == MODULE else f"{own} doctor").parse_args(argv)
-    talk = terminal.connect(os.environ, color="auto", non_interactive=False)
+    program = own_command(os.environ)
+    args = _build_parser("python -m doctor" if program == MODULE else f"{program} doctor").parse_args(argv)
+    console = terminal.connect(os.environ, color="auto", non_interactive=False)
     try:
-        stack = Stack(_session(given, talk))
+        stack = Stack(_create_session(args, console))
         with contextlib.closing(Client(functools.partial(connect, stack.cluster()))) as client:
             findings = [
-                dataclasses.replace(one, remedy=one.remedy.replace(MODULE, own))
-                for one in look(Cluster(client), stack.manifests)
+                dataclasses.replace(finding, remedy=finding.remedy.replace(MODULE, program))
+                for finding in run_checks(Cluster(client), stack.manifests)
             ]
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
-        return int(reported(error, talk, verbose=False))
-    if given.json:
-        talk.say(json.dumps([dataclasses.asdict(one) for one in findings], indent=2))
+        return int(reported(error, console, verbose=False))
+    if args.json:
+        console.say(json.dumps([dataclasses.asdict(finding) for finding in findings], indent=2))
     else:
-        for line in _lines(findings):
-            talk.say(line)
-    return int(any(one.state == State.MISSING for one in findings))
+        for line in _format_findings(findings):
+            console.say(line)
+    return int(any(finding.state == State.MISSING for finding in findings))
 
 
-def look(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) -> Iterator[Finding]:
+def run_checks(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) -> Iterator[Finding]:
     """Yield all findings; only the first one if the API server does not respond."""
     try:
         url = cluster.client.connection.url
@@ -100,26 +102,28 @@ def look(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) -> Itera
             )
 
 
-def _lines(findings: Sequence[Finding]) -> Iterator[Text]:
-    labels = [_LABELS.get(one.name, one.name) for one in findings]
+def _format_findings(findings: Sequence[Finding]) -> Iterator[Text]:
+    labels = [_LABELS.get(finding.name, finding.name) for finding in findings]
     width = max(map(len, labels)) + 2
-    for label, one in zip(labels, findings, strict=True):
-        yield Text.assemble((f"{one.state:<9}", _STYLES[one.state]), f"{label:<{width}}{one.found}")
-        if one.remedy:
-            yield Text(f"{'':9}{one.remedy}")
-    missing = sum(one.state == State.MISSING for one in findings)
+    for label, finding in zip(labels, findings, strict=True):
+        yield Text.assemble(
+            (f"{finding.state:<9}", _STYLES[finding.state]), f"{label:<{width}}{finding.found}"
+        )
+        if finding.remedy:
+            yield Text(f"{'':9}{finding.remedy}")
+    missing = sum(finding.state == State.MISSING for finding in findings)
     if missing:
         yield Text(f"\n{missing} missing: apply the suggested fixes in order, then check again")
 
 
-def _session(given: argparse.Namespace, talk: terminal.Terminal) -> Session:
-    named = Given(stack=given.stack, config_file=given.config_file)
-    return Session(Path(given.cwd).expanduser().absolute(), named, os.environ, talk, {})
+def _create_session(args: argparse.Namespace, console: terminal.Terminal) -> Session:
+    selection = Given(stack=args.stack, config_file=args.config_file)
+    return Session(Path(args.cwd).expanduser().absolute(), selection, os.environ, console, {})
 
 
-def _parser(prog: str) -> argparse.ArgumentParser:
-    text = "Check whether a cluster meets a stack's requirements. This command changes nothing."
-    parser = argparse.ArgumentParser(prog=prog, description=text, allow_abbrev=False)
+def _build_parser(prog: str) -> argparse.ArgumentParser:
+    description = "Check whether a cluster meets a stack's requirements. This command changes nothing."
+    parser = argparse.ArgumentParser(prog=prog, description=description, allow_abbrev=False)
     parser.add_argument(
         "-s", "--stack", default="", help="the stack name (default: PULUMI_STACK, or else the selected stack)"
     )

@@ -1,4 +1,4 @@
-"""Checks whether the stack's objects are in the cluster, stay there, and work."""
+"""Checks whether the stack's objects exist, are not terminating, and are ready."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -9,41 +9,43 @@ from doctor.finding import Finding, State
 from engine.kubernetes.readiness.rules import condition
 
 _SUBJECT: Final = "environment"
-_WORKS: Final = ("Ready", "Available", "ClusterAvailable")
-"""Conditions of what works, such as a Broker, a Deployment, and a RabbitmqCluster."""
-_SHOWN: Final = 5
+_READY_CONDITIONS: Final = ("Ready", "Available", "ClusterAvailable")
+"""Readiness conditions of a Broker, a Deployment and a RabbitmqCluster."""
+_MAX_SHOWN: Final = 5
 
 
-def objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Name the objects that are gone or do not work. Before the first `up` there are none."""
-    live = _Live(cluster)
-    gone, broken = list[str](), list[tuple[str, str]]()
-    for one in manifests:
-        if cluster.kind(one["apiVersion"], one["kind"]) is None:  # The missing operator has its own finding.
+def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Report objects that are missing or not ready. Nothing is reported before the first `up`."""
+    live = _LiveObjects(cluster)
+    missing, not_ready = list[str](), list[tuple[str, str]]()
+    for manifest in manifests:
+        if (
+            cluster.kind(manifest["apiVersion"], manifest["kind"]) is None
+        ):  # The missing operator has its own finding.
             continue
-        found, metadata = live.find(one), one["metadata"]
-        name = f"{one['kind']} {metadata['name']}"
-        if found is None and (one["kind"], metadata["name"]) == ("Deployment", SERVICE):
+        live_object, metadata = live.find(manifest), manifest["metadata"]
+        name = f"{manifest['kind']} {metadata['name']}"
+        if live_object is None and (manifest["kind"], metadata["name"]) == ("Deployment", SERVICE):
             yield Finding(_SUBJECT, State.OK, "not deployed yet; python -m engine up creates it")
             return
-        if found is None:
-            gone.append(f"{name} is missing")
-        elif "deletionTimestamp" in found["metadata"]:
-            gone.append(f"{name} is being deleted")
-        elif why := _problem(found):
-            look = f"kubectl -n {metadata.get('namespace', 'default')} describe {name}"
-            broken.append((f"{name} is not ready: {why}", look))
-    wrong = [*gone, *(text for text, _ in broken)]
-    if not wrong:
+        if live_object is None:
+            missing.append(f"{name} is missing")
+        elif "deletionTimestamp" in live_object["metadata"]:
+            missing.append(f"{name} is being deleted")
+        elif reason := _not_ready_reason(live_object):
+            command = f"kubectl -n {metadata.get('namespace', 'default')} describe {name}"
+            not_ready.append((f"{name} is not ready: {reason}", command))
+    problems = [*missing, *(text for text, _ in not_ready)]
+    if not problems:
         yield Finding(_SUBJECT, State.OK, f"all {len(manifests)} objects exist and are ready")
         return
-    more = f"; and {len(wrong) - _SHOWN} more" if len(wrong) > _SHOWN else ""
-    remedy = "python -m engine up --refresh" if gone else broken[0][1]
-    yield Finding(_SUBJECT, State.MISSING, "; ".join(wrong[:_SHOWN]) + more, remedy)
+    more = f"; and {len(problems) - _MAX_SHOWN} more" if len(problems) > _MAX_SHOWN else ""
+    remedy = "python -m engine up --refresh" if missing else not_ready[0][1]
+    yield Finding(_SUBJECT, State.MISSING, "; ".join(problems[:_MAX_SHOWN]) + more, remedy)
 
 
-class _Live:
-    """The cluster's objects, by one request for each kind and namespace."""
+class _LiveObjects:
+    """The cluster's objects, loaded with one request per kind and namespace."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -56,14 +58,14 @@ class _Live:
         path = kind.path(metadata.get("namespace") if kind.namespaced else None)
         if path not in self._lists:
             items = self._cluster.client.pages(path)
-            self._lists[path] = {one["metadata"]["name"]: one for one in items}
+            self._lists[path] = {item["metadata"]["name"]: item for item in items}
         return self._lists[path].get(metadata["name"])
 
 
-def _problem(found: Manifest) -> str:
-    """Return what an object says of itself if it does not work; empty if it does."""
-    for name in _WORKS:
-        told = condition(found, name)
-        if told.get("status", "True") != "True":
-            return str(told.get("message") or told.get("reason") or f"{name} is {told['status']}")
+def _not_ready_reason(live_object: Manifest) -> str:
+    """Return why an object is not ready, or an empty string if it is ready."""
+    for name in _READY_CONDITIONS:
+        state = condition(live_object, name)
+        if state.get("status", "True") != "True":
+            return str(state.get("message") or state.get("reason") or f"{name} is {state['status']}")
     return ""

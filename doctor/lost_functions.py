@@ -1,7 +1,8 @@
-"""Says what comes back of an environment's functions after a loss, without their cluster and the service.
+"""Reports which functions can be restored after the loss of a cluster.
 
-`python -m doctor.lost_functions` prints the same as the service's route for each function, as a JSON list. It
-reads what the service would: stacks and code from the state bucket, and the registry.
+`python -m doctor.lost_functions` needs neither the cluster nor the control plane. It prints a JSON list with
+the same plan for each function as the control plane's route. It reads stacks and code from the state bucket,
+and images from the registry.
 """
 
 import json
@@ -34,39 +35,42 @@ from engine.cli.session import Given, Session
 from service.rest.functions import shown
 from service.settings import read
 
-_TOGETHER: Final = 8
+_MAX_WORKERS: Final = 8
 
 
 def main() -> int:
     """Print the plans for the functions of the selected stack in this folder."""
-    talk = terminal.connect(os.environ, color="auto", non_interactive=True)
+    console = terminal.connect(os.environ, color="auto", non_interactive=True)
     try:
-        stack = Stack(Session(Path.cwd(), Given(stack="", config_file=""), os.environ, talk, {}))
-        found = list(plans(settings_of(stack.manifests())))
+        stack = Stack(Session(Path.cwd(), Given(stack="", config_file=""), os.environ, console, {}))
+        restore_plans = list(plan_restores(load_settings(stack.manifests())))
     except PlatformError as error:
-        why = f": {error.__cause__}" if error.__cause__ else ""
-        return int(reported(EngineError(f"{error.message}{why}"), talk, verbose=False))
+        cause = f": {error.__cause__}" if error.__cause__ else ""
+        return int(reported(EngineError(f"{error.message}{cause}"), console, verbose=False))
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
-        return int(reported(error, talk, verbose=False))
-    sys.stdout.write(json.dumps(found))
+        return int(reported(error, console, verbose=False))
+    sys.stdout.write(json.dumps(restore_plans))
     return 0
 
 
-def settings_of(manifests: Sequence[Manifest]) -> AutomationSettings:
-    """Return the service's settings, and give this process its credentials for the storage."""
-    variables = object_storage.variables(manifests)
+def load_settings(manifests: Sequence[Manifest]) -> AutomationSettings:
+    """Return the control plane's settings, and export its storage credentials to this process."""
+    variables = object_storage.service_environment(manifests)
     os.environ |= {name: value for name, value in variables.items() if name.startswith("AWS_")}
     return read(variables).automation
 
 
-def plans(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
-    """Yield what brings each function back if no object of it is left. Raises PlatformError."""
+def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
+    """Yield each function's restore plan, assuming all its objects are lost.
+
+    Raises PlatformError.
+    """
     engine, store, registry = function_stacks.create(settings), S3Store(settings), registries.create(settings)
     restorer = Restorer(
         lambda function: records.read(engine, function).state,
         RevisionCodeStore(store, settings),
-        differences=_all_gone,
+        differences=_all_objects_deleted,
         apply=lambda function, stimulus: None,  # it only plans
         repository=settings.image_repository,
         look=lambda function: None,
@@ -75,22 +79,22 @@ def plans(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
         jobs=frozenset,
     )
 
-    def one(function: FunctionId) -> dict[str, Any] | None:
+    def plan_function(function: FunctionId) -> dict[str, Any] | None:
         try:
             return shown(function, restorer.plan(function))
         except FunctionUnknown:  # it was deleted
             return None
 
     try:
-        with ThreadPoolExecutor(_TOGETHER) as pool:
-            yield from filter(None, pool.map(one, FunctionList(engine, utc_now).ids()))
+        with ThreadPoolExecutor(_MAX_WORKERS) as pool:
+            yield from filter(None, pool.map(plan_function, FunctionList(engine, utc_now).ids()))
     finally:
-        for part in (registry, store):
-            part.close()
+        for client in (registry, store):
+            client.close()
         engine.close(0)
 
 
-def _all_gone(stack: str) -> tuple[Step, ...]:
+def _all_objects_deleted(stack: str) -> tuple[Step, ...]:
     kinds = ("core/v1:ServiceAccount", "core/v1:ConfigMap", "serving.knative.dev/v1:Service")
     return tuple(Step(op="delete", type=f"kubernetes:{kind}", name=stack, id=stack) for kind in kinds)
 

@@ -1,4 +1,4 @@
-"""Checks what closes connections: whether NetworkPolicies are enforced, and whom they let in."""
+"""Checks whether NetworkPolicies are enforced, and which pods they allow."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -13,31 +13,31 @@ from doctor.finding import Finding, State
 from kubernetes_client.rest import NotFound
 
 _GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
-"""Services, as `namespace/name`, of the gateways inside the cluster that Knative Serving can have."""
-INTO_FUNCTIONS: Final = "knative-lambda-functions"
-_OF_SERVICE: Final = "knative-lambda-service"
+"""The cluster-local gateway Services that Knative Serving supports, as `namespace/name`."""
+FUNCTIONS_POLICY: Final = "knative-lambda-functions"
+_SERVICE_POLICY: Final = "knative-lambda-service"
 _CILIUM_CONFIG: Final = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
 
 
-def policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Tell whether NetworkPolicies are enforced, as the service has tried. It is only a recommendation."""
-    service = named(manifests, "Deployment", SERVICE)
+def check_policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Report the control plane's test of NetworkPolicy enforcement. This check never fails."""
+    service = find_manifest(manifests, "Deployment", SERVICE)
     if service is None:
         return
-    seen, subject = _seen(cluster, service), "network policies"
-    if seen == ENFORCED:
+    enforcement, subject = _read_enforcement(cluster, service), "network policies"
+    if enforcement == ENFORCED:
         yield Finding(subject, State.OK, "enforced")
-    elif seen == IGNORED:
+    elif enforcement == IGNORED:
         remedy = "install a network plugin that enforces NetworkPolicies, such as Calico or Cilium"
         yield Finding(subject, State.NOTE, "not enforced: any pod can connect to any other pod", remedy)
     else:
-        found = "enforcement is not known yet; the control plane tests it a few seconds after it starts"
-        yield Finding(subject, State.NOTE, found)
+        message = "enforcement is not known yet; the control plane tests it a few seconds after it starts"
+        yield Finding(subject, State.NOTE, message)
 
 
-def cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def check_cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Warn if Cilium may block the API server, because the policies allow it only by `apiServerCidr`."""
-    policy = named(manifests, "NetworkPolicy", _OF_SERVICE)
+    policy = find_manifest(manifests, "NetworkPolicy", _SERVICE_POLICY)
     if policy is None or any("to" not in rule for rule in policy["spec"]["egress"]):
         return
     try:
@@ -53,40 +53,50 @@ def cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]
         yield Finding("Cilium", State.NOTE, problem, remedy)
 
 
-def gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check whether the stack's policies let the gateway of functions in."""
+def check_gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Check whether the stack's NetworkPolicies allow the gateway to reach functions."""
     services = cluster.client.pages("/api/v1/services")
     gateways = [
-        one for one in services if re.fullmatch(_GATEWAYS, f"{_space(one)}/{one['metadata']['name']}")
+        service
+        for service in services
+        if re.fullmatch(_GATEWAYS, f"{_namespace(service)}/{service['metadata']['name']}")
     ]
-    found = sorted(set(map(_space, gateways)))
-    policy = named(manifests, "NetworkPolicy", INTO_FUNCTIONS)
-    if not policy or not found:  # A missing gateway has its own finding, as Knative Serving.
+    namespaces = sorted(set(map(_namespace, gateways)))
+    policy = find_manifest(manifests, "NetworkPolicy", FUNCTIONS_POLICY)
+    if not policy or not namespaces:  # A missing gateway has its own finding, as Knative Serving.
         return
-    namespace, labels = let_in(policy)[1]
-    pods = [one.get("spec", {}).get("selector", {}) for one in gateways if _space(one) == namespace]
-    if any(labels.items() <= each.items() for each in pods):
-        yield Finding("gateway", State.OK, f"in {', '.join(found)}")
+    namespace, labels = allowed_peers(policy)[1]
+    pods = [
+        service.get("spec", {}).get("selector", {})
+        for service in gateways
+        if _namespace(service) == namespace
+    ]
+    if any(labels.items() <= selector.items() for selector in pods):
+        yield Finding("gateway", State.OK, f"in {', '.join(namespaces)}")
         return
     problem = (
-        f"the gateway is in {found[0]}, but the NetworkPolicies allow only a gateway in {namespace} "
+        f"the gateway is in {namespaces[0]}, but the NetworkPolicies allow only a gateway in {namespace} "
         "to reach functions"
     )
-    remedy = f"ingressNamespace {found[0]}"
+    remedy = f"ingressNamespace {namespaces[0]}"
     if pods:
-        kinds = (name for name, own in GATEWAY_LABELS.items() if own.items() <= pods[0].items())
-        wanted = ", ".join(f"{name}={value}" for name, value in labels.items())
+        kinds = (
+            name
+            for name, gateway_labels in GATEWAY_LABELS.items()
+            if gateway_labels.items() <= pods[0].items()
+        )
+        expected = ", ".join(f"{name}={value}" for name, value in labels.items())
         problem = (
-            f"the NetworkPolicies allow only pods with {wanted} to reach functions, but the gateway's "
+            f"the NetworkPolicies allow only pods with {expected} to reach functions, but the gateway's "
             "pods have other labels"
         )
         remedy = f"knativeIngress {next(kinds, '|'.join(GATEWAY_LABELS))}"
-    state = State.MISSING if _seen(cluster, policy) == ENFORCED else State.NOTE
+    state = State.MISSING if _read_enforcement(cluster, policy) == ENFORCED else State.NOTE
     yield Finding("gateway", state, problem, f"python -m engine config set {remedy}")
 
 
-def let_in(policy: Manifest) -> list[tuple[str, dict[str, str]]]:
-    """Return namespace and labels of the activator and the gateway, as the policy of functions has them."""
+def allowed_peers(policy: Manifest) -> list[tuple[str, dict[str, str]]]:
+    """Return the namespace and labels of the activator and gateway in the functions' policy."""
     return [
         (
             peer["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"],
@@ -96,13 +106,13 @@ def let_in(policy: Manifest) -> list[tuple[str, dict[str, str]]]:
     ]
 
 
-def _space(service: Manifest) -> str:
+def _namespace(service: Manifest) -> str:
     return str(service["metadata"]["namespace"])
 
 
-def _seen(cluster: Cluster, beside: Manifest) -> str:
-    """Return what the service in an object's namespace has seen of policies; empty: nothing yet."""
-    namespace, name = beside["metadata"]["namespace"], CONFIGMAP.format(task=POLICIES)
+def _read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
+    """Return the result of the enforcement test in a manifest's namespace; empty if unknown."""
+    namespace, name = manifest["metadata"]["namespace"], CONFIGMAP.format(task=POLICIES)
     try:
         return str(cluster.client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")["data"]["last"])
     except NotFound:
@@ -111,11 +121,20 @@ def _seen(cluster: Cluster, beside: Manifest) -> str:
 
 def find_function_domain(manifests: Sequence[Manifest]) -> str:
     """Return the stack's `functionDomain`; empty if it has none."""
-    service = named(manifests, "Deployment", SERVICE)
+    service = find_manifest(manifests, "Deployment", SERVICE)
     variables = service["spec"]["template"]["spec"]["containers"][0]["env"] if service else ()
-    return next((one.get("value", "") for one in variables if one["name"] == "FUNCTION_DOMAIN"), "")
+    return next(
+        (variable.get("value", "") for variable in variables if variable["name"] == "FUNCTION_DOMAIN"), ""
+    )
 
 
-def named(manifests: Sequence[Manifest], kind: str, name: str) -> Manifest | None:
-    """Return one of the stack's objects; None if it has no such."""
-    return next((one for one in manifests if (one["kind"], one["metadata"]["name"]) == (kind, name)), None)
+def find_manifest(manifests: Sequence[Manifest], kind: str, name: str) -> Manifest | None:
+    """Return the stack's manifest with this kind and name, or None."""
+    return next(
+        (
+            manifest
+            for manifest in manifests
+            if (manifest["kind"], manifest["metadata"]["name"]) == (kind, name)
+        ),
+        None,
+    )

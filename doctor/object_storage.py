@@ -15,30 +15,31 @@ from state_storage.s3_client import S3Client
 from state_storage.s3_contention import CREATED, REPLACED, unheeded
 
 _SUBJECT: Final = "storage"
-_SECONDS: Final = 5
+_TIMEOUT_SECONDS: Final = 5
 
 
-def creations(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check as the service does that exactly one of several concurrent conditional writes wins.
+def check_conditional_writes(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Check that exactly one of several concurrent conditional writes succeeds.
 
-    AWS does; only storage with an endpoint of its own is tried.
+    The control plane runs the same test. Only storage with a custom endpoint is tested, because AWS
+    guarantees this.
     """
-    given = variables(manifests)
-    if not (endpoint := given.get("S3_ENDPOINT")):
+    env = service_environment(manifests)
+    if not (endpoint := env.get("S3_ENDPOINT")):
         return
     try:
-        found = unheeded(_client(given), given["S3_TMP_BUCKET"], "durable/doctor-")
+        violations = unheeded(_create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
     except (ClientError, BotoCoreError) as error:
         remedy = "the control plane tests conditional writes when it starts, and logs the result"
         yield Finding(_SUBJECT, State.NOTE, f"cannot test the storage from here: {error}", remedy)
         return
-    if not found:
+    if not violations:
         yield Finding(
             _SUBJECT,
             State.OK,
             f"{endpoint} enforces conditional writes: exactly one concurrent writer succeeds",
         )
-    if CREATED in found:
+    if CREATED in violations:
         yield Finding(
             _SUBJECT,
             State.MISSING,
@@ -46,7 +47,7 @@ def creations(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findi
             "upgrade the storage; the control plane rejects new durable functions because their runs "
             "would lose steps",
         )
-    if REPLACED in found:
+    if REPLACED in violations:
         yield Finding(
             _SUBJECT,
             State.NOTE,
@@ -56,39 +57,41 @@ def creations(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findi
         )
 
 
-def _client(given: dict[str, str]) -> S3Client:
-    style = "virtual" if given.get("S3_FORCE_PATH_STYLE") == "false" else "path"
+def _create_client(env: dict[str, str]) -> S3Client:
+    style = "virtual" if env.get("S3_FORCE_PATH_STYLE") == "false" else "path"
     session = botocore.session.get_session()
     client = session.create_client(
         "s3",
-        endpoint_url=given["S3_ENDPOINT"],
-        region_name=given.get("AWS_REGION"),
-        aws_access_key_id=given.get("STORAGE_ACCESS_KEY_ID"),
-        aws_secret_access_key=given.get("STORAGE_SECRET_ACCESS_KEY"),
+        endpoint_url=env["S3_ENDPOINT"],
+        region_name=env.get("AWS_REGION"),
+        aws_access_key_id=env.get("STORAGE_ACCESS_KEY_ID"),
+        aws_secret_access_key=env.get("STORAGE_SECRET_ACCESS_KEY"),
         config=Config(
-            connect_timeout=_SECONDS,
-            read_timeout=_SECONDS,
+            connect_timeout=_TIMEOUT_SECONDS,
+            read_timeout=_TIMEOUT_SECONDS,
             retries={"total_max_attempts": 1},
             s3={"addressing_style": style},
             request_checksum_calculation="when_required",
         ),
     )
-    return S3Client(client, session, connect=_SECONDS, read=_SECONDS, plain=False)
+    return S3Client(client, session, connect=_TIMEOUT_SECONDS, read=_TIMEOUT_SECONDS, plain=False)
 
 
-def variables(manifests: Sequence[Manifest]) -> dict[str, str]:
-    """Return the service's environment, with what it takes from the stack's own Secrets."""
+def service_environment(manifests: Sequence[Manifest]) -> dict[str, str]:
+    """Return the control plane's environment, including values from the stack's own Secrets."""
     secret = {
-        one["metadata"]["name"]: {key: b64decode(text).decode() for key, text in one["data"].items()}
-        for one in manifests
-        if one["kind"] == "Secret"
+        manifest["metadata"]["name"]: {
+            key: b64decode(text).decode() for key, text in manifest["data"].items()
+        }
+        for manifest in manifests
+        if manifest["kind"] == "Secret"
     }
-    found = dict[str, str]()
-    for one in manifests:
-        if one["kind"] == "Deployment" and one["metadata"]["name"] == NAME:
-            for variable in one["spec"]["template"]["spec"]["containers"][0]["env"]:
-                place = variable.get("valueFrom", {}).get("secretKeyRef", {})
-                known = secret.get(place.get("name"), {}).get(place.get("key"))
-                if value := variable.get("value") or known:
-                    found[variable["name"]] = value
-    return found
+    env = dict[str, str]()
+    for manifest in manifests:
+        if manifest["kind"] == "Deployment" and manifest["metadata"]["name"] == NAME:
+            for variable in manifest["spec"]["template"]["spec"]["containers"][0]["env"]:
+                reference = variable.get("valueFrom", {}).get("secretKeyRef", {})
+                secret_value = secret.get(reference.get("name"), {}).get(reference.get("key"))
+                if value := variable.get("value") or secret_value:
+                    env[variable["name"]] = value
+    return env

@@ -1,8 +1,8 @@
-"""Operators that environments use: how they are recognised and installed, and which of them a cluster lacks.
+"""Detects the operators that an environment requires, and provides their install commands.
 
-`tried` means: functions were built and called on a real cluster with this release, or with one built
-from source a few commits later. For the others only the API versions in use were checked against their
-definitions.
+`tried` means that functions were built and invoked on a real cluster with this release, or with a source
+build a few commits later. For the other operators, only the API versions in use were checked against their
+CRDs.
 """
 
 import re
@@ -19,13 +19,13 @@ from engine.kubernetes.objects.kinds import group_of, is_builtin
 _GITHUB: Final = "https://github.com/{}/releases/download/{}/{}"
 _APP: Final = "app.kubernetes.io/name"
 
-Needed = frozenset[tuple[str, str]]
+RequiredKinds = frozenset[tuple[str, str]]
 """Required objects by apiVersion and kind."""
 
-FUNCTIONS: Final = ("serving.knative.dev/v1", "Service")
+FUNCTION_KIND: Final = ("serving.knative.dev/v1", "Service")
 """Kinds of functions' objects. No environment contains them, but all environments need them."""
 
-FOR_PUBLIC_ADDRESSES: Final = frozenset(
+CERT_MANAGER_KINDS: Final = frozenset(
     {
         *(
             ("cert-manager.io/v1", kind)
@@ -62,11 +62,11 @@ class Operator:
     made_by: str = ""
     """Kind of the stack's object that installs this operator."""
     oldest: tuple[int, ...] = ()
-    """First release that does all that environments need; empty: any."""
+    """Oldest release that has all required features. Empty: any release."""
     otherwise: str = ""
-    """What older ones lack."""
+    """Describes what older releases lack."""
     unless: str = ""
-    """Setting with which the stack uses what the cluster has in place of what this operator makes."""
+    """Setting that makes the stack use the cluster's existing installation instead."""
     kubernetes: int = 0
     """Minimum minor version of Kubernetes 1.x. 0: not documented."""
 
@@ -75,12 +75,12 @@ class Operator:
         return re.fullmatch(self.kinds, f"{group}/{kind}") is not None
 
 
-def _apply(repository: str, release: str, *files: str, by: str = "kubectl apply") -> str:
-    addresses = (_GITHUB.format(repository, release, file) for file in files)
-    return " && ".join(f"{by} -f {address}" for address in addresses)
+def _apply_command(repository: str, release: str, *files: str, command: str = "kubectl apply") -> str:
+    urls = (_GITHUB.format(repository, release, file) for file in files)
+    return " && ".join(f"{command} -f {url}" for url in urls)
 
 
-_ON_THE_SERVER: Final = "kubectl apply --server-side"
+_SERVER_SIDE_APPLY: Final = "kubectl apply --server-side"
 """Server-side apply: these definitions are too long for the annotation of client-side apply."""
 
 _KNATIVE: Final = "knative-v1.23.0"
@@ -100,7 +100,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         deployment=r"/cert-manager |cert-manager-controller",
         release="v1.21.1",
         # Other operators' Certificates are rejected until the webhook responds.
-        install=_apply("cert-manager/cert-manager", "v1.21.1", "cert-manager.yaml")
+        install=_apply_command("cert-manager/cert-manager", "v1.21.1", "cert-manager.yaml")
         + " && kubectl -n cert-manager rollout status deployment/cert-manager-webhook",
     ),
     Operator(
@@ -109,7 +109,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"operator\.knative\.dev/.*",
         deployment=r"/knative-operator |knative\.dev/operator/cmd/operator",
         release=_KNATIVE,
-        install=_apply("knative/operator", _KNATIVE, "operator.yaml"),
+        install=_apply_command("knative/operator", _KNATIVE, "operator.yaml"),
         kubernetes=34,
     ),
     Operator(
@@ -118,9 +118,9 @@ OPERATORS: Final[Sequence[Operator]] = (
         deployment=r"knative-serving/controller |knative\.dev/serving/cmd/controller",
         release=_KNATIVE,
         tried=True,
-        install=_apply("knative/serving", _KNATIVE, "serving-crds.yaml", "serving-core.yaml")
+        install=_apply_command("knative/serving", _KNATIVE, "serving-crds.yaml", "serving-core.yaml")
         + " && "
-        + _apply("knative-extensions/net-kourier", _KNATIVE, "kourier.yaml")
+        + _apply_command("knative-extensions/net-kourier", _KNATIVE, "kourier.yaml")
         + " && kubectl -n knative-serving patch configmap config-network --type merge"
         """ -p '{"data":{"ingress-class":"kourier.ingress.networking.knative.dev"}}'""",
         made_by="KnativeServing",
@@ -131,7 +131,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"eventing\.knative\.dev/(Broker|Trigger)",
         deployment=r"/eventing-controller |knative\.dev/eventing/cmd/controller",
         release=_EVENTING,
-        install=_apply("knative/eventing", _EVENTING, "eventing-crds.yaml", "eventing-core.yaml"),
+        install=_apply_command("knative/eventing", _EVENTING, "eventing-crds.yaml", "eventing-core.yaml"),
         made_by="KnativeEventing",
         kubernetes=34,
     ),
@@ -141,7 +141,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         deployment=r"rabbitmq\S*cluster-operator",
         release="v2.22.3",
         tried=True,
-        install=_apply("rabbitmq/cluster-operator", "v2.22.3", "cluster-operator.yml"),
+        install=_apply_command("rabbitmq/cluster-operator", "v2.22.3", "cluster-operator.yml"),
         after=("cert-manager",),
     ),
     Operator(
@@ -152,7 +152,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         oldest=(1, 20),  # rabbitmq/messaging-topology-operator, commit 06e23c0
         otherwise="this version does not restore exchanges, queues and users after RabbitMQ is recreated",
         tried=True,
-        install=_apply(
+        install=_apply_command(
             "rabbitmq/messaging-topology-operator",
             "v1.20.1",
             "messaging-topology-operator-with-certmanager.yaml",
@@ -165,7 +165,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         deployment=r"/rabbitmq-broker-controller |eventing-rabbitmq/cmd/controller/broker",
         release=_RABBITMQ_BROKER,
         tried=True,
-        install=_apply(
+        install=_apply_command(
             "knative-extensions/eventing-rabbitmq",
             _RABBITMQ_BROKER,
             "rabbitmq-broker.yaml",
@@ -179,7 +179,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"sources\.knative\.dev/KafkaSource",
         deployment=r"/kafka-controller |eventing-kafka-broker/control-plane/cmd/",
         release=_KAFKA,
-        install=_apply(
+        install=_apply_command(
             "knative-extensions/eventing-kafka-broker",
             _KAFKA,
             "eventing-kafka-controller.yaml",
@@ -192,7 +192,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"sources\.knative\.dev/GitHubSource",
         deployment=r"/github-controller-manager |eventing-github/cmd/controller",
         release=_GITHUB_SOURCE,
-        install=_apply("knative-extensions/eventing-github", _GITHUB_SOURCE, "github.yaml"),
+        install=_apply_command("knative-extensions/eventing-github", _GITHUB_SOURCE, "github.yaml"),
         after=("Knative Eventing",),
     ),
     Operator(
@@ -200,7 +200,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"monitoring\.coreos\.com/.*",
         deployment=r"prometheus-operator[:@ ]",
         release="v0.93.1",
-        # The operator alone would watch nothing: its makers' chart has Prometheus and Grafana, too.
+        # The operator alone scrapes nothing. The upstream chart also installs Prometheus and Grafana.
         install=f"helm upgrade --install {_MONITORING} --namespace monitoring --create-namespace"
         " --values stacks/monitoring.yaml",
     ),
@@ -209,8 +209,8 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"external-secrets\.io/.*",
         deployment=r"/external-secrets[:@ ]",
         release="v2.9.0",
-        install=_apply(
-            "external-secrets/external-secrets", "v2.9.0", "external-secrets.yaml", by=_ON_THE_SERVER
+        install=_apply_command(
+            "external-secrets/external-secrets", "v2.9.0", "external-secrets.yaml", command=_SERVER_SIDE_APPLY
         ),
     ),
     Operator(
@@ -218,43 +218,49 @@ OPERATORS: Final[Sequence[Operator]] = (
         kinds=r"(notification|image)\.toolkit\.fluxcd\.io/.*",
         deployment=r"/notification-controller[:@ ]",
         release="v2.9.4",
-        install=_apply("fluxcd/flux2", "v2.9.4", "install.yaml"),
+        install=_apply_command("fluxcd/flux2", "v2.9.4", "install.yaml"),
     ),
 )
 """In installation order."""
 
 
-def needed(manifests: Sequence[Manifest]) -> Needed:
+def required_kinds(manifests: Sequence[Manifest]) -> RequiredKinds:
     """Return the kinds that an environment requires, without Kubernetes' built-in ones."""
-    declared = {(one["apiVersion"], one["kind"]) for one in manifests}
+    declared = {(manifest["apiVersion"], manifest["kind"]) for manifest in manifests}
     has_issuer = any(
-        "certmanager" in one["spec"]["config"] for one in manifests if one["kind"] == "KnativeServing"
+        "certmanager" in manifest["spec"]["config"]
+        for manifest in manifests
+        if manifest["kind"] == "KnativeServing"
     )
     if has_issuer or find_function_domain(manifests):
-        declared |= FOR_PUBLIC_ADDRESSES
-    return frozenset({kind for kind in declared if not is_builtin(kind[0])} | {FUNCTIONS})
+        declared |= CERT_MANAGER_KINDS
+    return frozenset({kind for kind in declared if not is_builtin(kind[0])} | {FUNCTION_KIND})
 
 
-def look(cluster: Cluster, kinds: Needed) -> Iterator[Finding]:
+def check_operators(cluster: Cluster, kinds: RequiredKinds) -> Iterator[Finding]:
     """Yield the state of each operator that is installed or required, in installation order."""
-    seen = [_Seen.of(operator, cluster, kinds) for operator in OPERATORS]
-    made = {kind for _, kind in kinds}
-    for_others = {name for one in seen if one.is_missing(made) for name in one.operator.after}
-    there = [one.operator.name for one in seen if one.works and one.operator.made_by in made]
-    for one in seen:
-        awaited = one.operator.name in for_others
-        if one.operator.made_by in made and not one.works:
-            yield one.left_to_the_stack(awaited=awaited)
-        elif one.kinds or one.deployment or awaited:
-            finding = one.finding(cluster)
-            if there and one.operator.unless and finding.state == State.MISSING:
-                other = f"set {one.operator.unless} to use your existing {there[0]}"
-                finding = replace(finding, found=f"{finding.found}; {other}")
+    statuses = [_OperatorStatus.of(operator, cluster, kinds) for operator in OPERATORS]
+    stack_kinds = {kind for _, kind in kinds}
+    prerequisites = {
+        name for status in statuses if status.is_missing(stack_kinds) for name in status.operator.after
+    }
+    installed = [
+        status.operator.name for status in statuses if status.works and status.operator.made_by in stack_kinds
+    ]
+    for status in statuses:
+        is_prerequisite = status.operator.name in prerequisites
+        if status.operator.made_by in stack_kinds and not status.works:
+            yield status.stack_managed_finding(is_prerequisite=is_prerequisite)
+        elif status.kinds or status.deployment or is_prerequisite:
+            finding = status.finding(cluster)
+            if installed and status.operator.unless and finding.state == State.MISSING:
+                hint = f"set {status.operator.unless} to use your existing {installed[0]}"
+                finding = replace(finding, found=f"{finding.found}; {hint}")
             yield finding
 
 
 @dataclass(frozen=True)
-class _Seen:
+class _OperatorStatus:
     operator: Operator
     deployment: Manifest | None
     kinds: Sequence[str]
@@ -263,53 +269,62 @@ class _Seen:
     """Required kinds that the cluster does not serve."""
 
     @classmethod
-    def of(cls, operator: Operator, cluster: Cluster, kinds: Needed) -> "_Seen":
-        own = sorted(kind for kind in kinds if operator.serves(group_of(kind[0]), kind[1]))
-        unserved = [f"{version} {kind}" for version, kind in own if cluster.kind(version, kind) is None]
-        found = (one for one in cluster.deployments if re.search(operator.deployment, _described(one)))
-        return cls(operator, next(found, None), [version for version, _ in own], unserved)
+    def of(cls, operator: Operator, cluster: Cluster, kinds: RequiredKinds) -> "_OperatorStatus":
+        operator_kinds = sorted(kind for kind in kinds if operator.serves(group_of(kind[0]), kind[1]))
+        unserved = [
+            f"{version} {kind}" for version, kind in operator_kinds if cluster.kind(version, kind) is None
+        ]
+        deployments = (
+            deployment
+            for deployment in cluster.deployments
+            if re.search(operator.deployment, _deployment_identity(deployment))
+        )
+        return cls(operator, next(deployments, None), [version for version, _ in operator_kinds], unserved)
 
-    def is_missing(self, made: set[str]) -> bool:
+    def is_missing(self, stack_kinds: set[str]) -> bool:
         """Return whether the user must install it."""
-        return bool(self.kinds) and self.operator.made_by not in made and not self.works
+        return bool(self.kinds) and self.operator.made_by not in stack_kinds and not self.works
 
     @property
     def works(self) -> bool:
         """Whether it is installed and serves all required kinds."""
         return self.deployment is not None and not self.unserved
 
-    def left_to_the_stack(self, *, awaited: bool) -> Finding:
+    def stack_managed_finding(self, *, is_prerequisite: bool) -> Finding:
         """Return the finding for an operator that the stack itself installs.
 
         It is an error if other operators need it first.
         """
-        found = f"not installed yet; this stack's {self.operator.made_by} installs it"
-        if awaited:
+        message = f"not installed yet; this stack's {self.operator.made_by} installs it"
+        if is_prerequisite:
             return Finding(
-                self.operator.name, State.NOTE, f"{found}, but the operators below require it", KNATIVE_FIRST
+                self.operator.name,
+                State.NOTE,
+                f"{message}, but the operators below require it",
+                KNATIVE_FIRST,
             )
-        return Finding(self.operator.name, State.OK, found)
+        return Finding(self.operator.name, State.OK, message)
 
     def finding(self, cluster: Cluster) -> Finding:
         """Return the finding, with the installation command."""
         name, minor = self.operator.name, cluster.minor
         if self.deployment is None or self.unserved:
-            return Finding(name, State.MISSING, self._lack(), self._remedy(minor))
+            return Finding(name, State.MISSING, self._describe_problem(), self._remedy(minor))
         versions = ", ".join(dict.fromkeys(self.kinds)) or "not required by this stack"
-        found = f"{_version(self.deployment)} ({versions})"
+        summary = f"{_version(self.deployment)} ({versions})"
         # During a rollout an old pod keeps the Deployment available while the new one crashes.
         if self.kinds and (crash := next(_find_crashes(cluster, self.deployment), None)):
             problem, logs = crash
-            return Finding(name, State.MISSING, f"{found}, but {problem}", logs)
+            return Finding(name, State.MISSING, f"{summary}, but {problem}", logs)
         if self.kinds and not self.deployment.get("status", {}).get("availableReplicas"):
-            look = f"kubectl -n {self.deployment['metadata']['namespace']} get pods"
-            return Finding(name, State.MISSING, f"{found}, but none of its pods is ready", look)
+            command = f"kubectl -n {self.deployment['metadata']['namespace']} get pods"
+            return Finding(name, State.MISSING, f"{summary}, but none of its pods is ready", command)
         release = tuple(map(int, re.findall(r"\d+", _version(self.deployment))))
         if self.kinds and release and release < self.operator.oldest:
-            return Finding(name, State.NOTE, f"{found}: {self.operator.otherwise}", self._remedy(minor))
-        return Finding(name, State.OK, found)
+            return Finding(name, State.NOTE, f"{summary}: {self.operator.otherwise}", self._remedy(minor))
+        return Finding(name, State.OK, summary)
 
-    def _lack(self) -> str:
+    def _describe_problem(self) -> str:
         if self.deployment is not None:
             return f"{_version(self.deployment)} does not serve {', '.join(self.unserved)}"
         if self.kinds and not self.unserved:
@@ -346,7 +361,7 @@ def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str,
                 yield f"its pod {metadata['name']} is crashing with exit code {exit_code}", logs
 
 
-def _described(deployment: Manifest) -> str:
+def _deployment_identity(deployment: Manifest) -> str:
     """Return `namespace/name image`, which identifies a Deployment."""
     meta = deployment["metadata"]
     return f"{meta['namespace']}/{meta['name']} {_image(deployment)}"
@@ -359,6 +374,6 @@ def _image(deployment: Manifest) -> str:
 def _version(deployment: Manifest) -> str:
     """Return the version from the labels, else from the image's tag. A digest has no version."""
     labels = deployment["metadata"].get("labels", {})
-    told = (text for key, text in labels.items() if key.endswith(("/version", "/release")))
+    versions = (text for key, text in labels.items() if key.endswith(("/version", "/release")))
     tag = _image(deployment).partition("@")[0].rpartition("/")[2].partition(":")[2]
-    return next(told, "") or tag or "unknown version"
+    return next(versions, "") or tag or "unknown version"

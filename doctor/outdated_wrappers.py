@@ -12,8 +12,8 @@ from automation.settings import AutomationSettings
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.lost_functions import settings_of
-from doctor.network import named
+from doctor.lost_functions import load_settings
+from doctor.network import find_manifest
 from doctor.public_addresses import list_domain_mappings
 from kubernetes_client.rest import NotFound
 from service.variables import SettingsError
@@ -23,22 +23,24 @@ _SUBJECT: Final = "public functions"
 
 def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Name each function to rebuild. The state bucket is read only if there are public functions."""
-    declared = named(manifests, "Deployment", SERVICE)
+    declared = find_manifest(manifests, "Deployment", SERVICE)
     if declared is None:
         return
     namespace = declared["metadata"]["namespace"]
     mappings = list_domain_mappings(cluster, namespace)
-    stacks = sorted({FunctionId.from_labels(one).stack for one in mappings if _belongs_to_function(one)})
+    stacks = sorted(
+        {FunctionId.from_labels(mapping).stack for mapping in mappings if _belongs_to_function(mapping)}
+    )
     if not stacks:
         return
-    secrets = [one for one in manifests if one["kind"] == "Secret"]
+    secrets = [manifest for manifest in manifests if manifest["kind"] == "Secret"]
     try:
         # A preview does not know the names of buckets that the stack creates, but the live Deployment does.
         service = cluster.client.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{SERVICE}")
-        outdated = find_outdated(settings_of([*secrets, service]), stacks)
+        outdated = find_outdated(load_settings([*secrets, service]), stacks)
     except (NotFound, PlatformError, SettingsError, ValueError) as error:
-        found = f"cannot check runtime wrappers without access to the state bucket: {error}"
-        yield Finding(_SUBJECT, State.NOTE, found, "kn-lambda doctor")
+        message = f"cannot check runtime wrappers without access to the state bucket: {error}"
+        yield Finding(_SUBJECT, State.NOTE, message, "kn-lambda doctor")
         return
     for function in outdated:
         remedy = f"kn-lambda deploy FOLDER --name {function} --force"

@@ -20,58 +20,61 @@ from components.manifests.service import NAME as SERVICE
 from components.naming import MAX_CERTIFICATE_HOST
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.network import INTO_FUNCTIONS, find_function_domain, let_in, named
+from doctor.network import FUNCTIONS_POLICY, allowed_peers, find_function_domain, find_manifest
 from engine.kubernetes.readiness.rules import condition
 from kubernetes_client.rest import ApiError, NotFound
 
 _SUBJECT: Final = "public addresses"
-_OUTSIDE: Final = r".*/(kourier|istio-ingressgateway)|contour-external/envoy"
-"""Services, as `namespace/name`, of the gateways for the internet that Knative Serving can have."""
+_EXTERNAL_GATEWAYS: Final = r".*/(kourier|istio-ingressgateway)|contour-external/envoy"
+"""The external gateway Services that Knative Serving supports, as `namespace/name`."""
 _ISSUERS: Final = "/apis/cert-manager.io/v1/clusterissuers"
-_SHOWN: Final = 5
+_MAX_SHOWN: Final = 5
 _KOURIER_OVERRIDES: Final = frozenset({"CERTS_SECRET_NAME", "KOURIER_HTTPOPTION_DISABLED"})
 """Variables of Kourier's controller that set a default certificate, or turn the redirect to HTTPS off."""
 
 
-def lacks(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Tell what is lacking in an environment with a domain."""
+def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Check the prerequisites of public addresses, if the environment has a domain."""
     service, policy = (
-        named(manifests, "Deployment", SERVICE),
-        named(manifests, "NetworkPolicy", INTO_FUNCTIONS),
+        find_manifest(manifests, "Deployment", SERVICE),
+        find_manifest(manifests, "NetworkPolicy", FUNCTIONS_POLICY),
     )
     domain = find_function_domain(manifests)
     if service is None or policy is None or not domain:
         return
-    own = next((one for one in manifests if one["kind"] == "KnativeServing"), None)
-    serving = let_in(policy)[0][0]
-    config = own["spec"]["config"] if own else _config(cluster, serving)
-    yield from _settings(config, serving)
-    yield from _issuer(cluster, config, serving)
-    yield from _gateway(cluster, domain, is_coming=own is not None)
-    yield from _mappings(cluster, service["metadata"]["namespace"])
+    managed_serving = next((manifest for manifest in manifests if manifest["kind"] == "KnativeServing"), None)
+    serving = allowed_peers(policy)[0][0]
+    config = managed_serving["spec"]["config"] if managed_serving else _read_knative_config(cluster, serving)
+    yield from _check_network_settings(config, serving)
+    yield from _check_issuer(cluster, config, serving)
+    yield from _check_gateway(cluster, domain, is_managed=managed_serving is not None)
+    yield from _check_mappings(cluster, service["metadata"]["namespace"])
 
 
-def _config(cluster: Cluster, namespace: str) -> Manifest:
-    """Return Knative's settings as its operator has them: by their ConfigMaps' names without `config-`."""
-    found = cluster.client.pages(f"/api/v1/namespaces/{namespace}/configmaps")
-    return {one["metadata"]["name"].removeprefix("config-"): one.get("data", {}) for one in found}
+def _read_knative_config(cluster: Cluster, namespace: str) -> Manifest:
+    """Return Knative's settings in the operator's format: by ConfigMap name without `config-`."""
+    config_maps = cluster.client.pages(f"/api/v1/namespaces/{namespace}/configmaps")
+    return {
+        config_map["metadata"]["name"].removeprefix("config-"): config_map.get("data", {})
+        for config_map in config_maps
+    }
 
 
-def _settings(config: Manifest, namespace: str) -> Iterator[Finding]:
-    said = config.get("network", {})
-    off = {key: text for key, text in FOR_DOMAINS.items() if said.get(key, "").lower() != text.lower()}
-    if off:
+def _check_network_settings(config: Manifest, namespace: str) -> Iterator[Finding]:
+    network = config.get("network", {})
+    missing = {key: text for key, text in FOR_DOMAINS.items() if network.get(key, "").lower() != text.lower()}
+    if missing:
         restart = f"kubectl -n {namespace} rollout restart deployment/controller"
-        remedy = f"{_patch(namespace, 'network', off)} && {restart}"
+        remedy = f"{_patch_command(namespace, 'network', missing)} && {restart}"
         yield Finding(
-            _SUBJECT, State.MISSING, f"Knative's config-network does not enable {', '.join(off)}", remedy
+            _SUBJECT, State.MISSING, f"Knative's config-network does not enable {', '.join(missing)}", remedy
         )
 
 
-def _issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Finding]:
+def _check_issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Finding]:
     reference = config.get("certmanager", {}).get("issuerRef", "")
     if not (name := re.search(r"\bname:\s*['\"]?([\w.-]+)", reference)):
-        remedy = _patch(namespace, "certmanager", {"issuerRef": "{kind: ClusterIssuer, name: NAME}"})
+        remedy = _patch_command(namespace, "certmanager", {"issuerRef": "{kind: ClusterIssuer, name: NAME}"})
         yield Finding(
             _SUBJECT, State.MISSING, "Knative has no certificate issuer that browsers trust", remedy
         )
@@ -88,8 +91,8 @@ def _issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Find
         yield Finding(_SUBJECT, State.MISSING, f"ClusterIssuer {name[1]} not found", remedy)
         return
     if (ready := condition(issuer, "Ready")).get("status") != "True":
-        found = f"ClusterIssuer {name[1]} is not ready: {ready.get('message', 'it has no status')}"
-        yield Finding(_SUBJECT, State.MISSING, found, f"kubectl describe clusterissuer {name[1]}")
+        message = f"ClusterIssuer {name[1]} is not ready: {ready.get('message', 'it has no status')}"
+        yield Finding(_SUBJECT, State.MISSING, message, f"kubectl describe clusterissuer {name[1]}")
     solvers = issuer["spec"].get("acme", {}).get("solvers") or [{}]
     if "http01" in solvers[0]:  # Knative routes challenges only if this is the first solver
         yield from _check_http01(cluster, config, namespace, name[1])
@@ -103,18 +106,18 @@ def _check_http01(cluster: Cluster, config: Manifest, namespace: str, issuer: st
             " -keyout kourier-default.key -out kourier-default.crt",
             f"kubectl -n {namespace} create secret tls {DEFAULT_CERTIFICATE}"
             " --key kourier-default.key --cert kourier-default.crt",
-            _patch(namespace, "kourier", default_certificate_config(namespace)),
+            _patch_command(namespace, "kourier", default_certificate_config(namespace)),
         )
-        found = (
+        message = (
             f"ClusterIssuer {issuer} uses HTTP-01; Kourier redirects challenges to HTTPS, and has no default "
             "certificate to serve them with"
         )
-        yield Finding(_SUBJECT, State.MISSING, found, " && ".join(commands))
+        yield Finding(_SUBJECT, State.MISSING, message, " && ".join(commands))
     # serving, pkg/reconciler/domainmapping/reconciler.go: a mapping has either its certificate or challenges.
-    found = (
+    message = (
         f"ClusterIssuer {issuer} uses HTTP-01, so an address can be without a certificate during a renewal"
     )
-    yield Finding(_SUBJECT, State.NOTE, found, "use a DNS-01 solver in production")
+    yield Finding(_SUBJECT, State.NOTE, message, "use a DNS-01 solver in production")
 
 
 def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
@@ -131,46 +134,55 @@ def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
     return not config.get("kourier", {}).get("certs-secret-name") and _KOURIER_OVERRIDES.isdisjoint(overrides)
 
 
-def _gateway(cluster: Cluster, domain: str, *, is_coming: bool) -> Iterator[Finding]:
-    """Tell where the domain has to lead. A gateway without an address may have a proxy before it."""
-    places = [
-        place.get("hostname") or place["ip"]
-        for one in cluster.client.pages("/api/v1/services")
-        if re.fullmatch(_OUTSIDE, f"{one['metadata']['namespace']}/{one['metadata']['name']}")
-        for place in one.get("status", {}).get("loadBalancer", {}).get("ingress", ())
+def _check_gateway(cluster: Cluster, domain: str, *, is_managed: bool) -> Iterator[Finding]:
+    """Report the address that the domain must resolve to.
+
+    A gateway without an address is not an error, because it may be behind a proxy.
+    """
+    addresses = [
+        ingress.get("hostname") or ingress["ip"]
+        for service in cluster.client.pages("/api/v1/services")
+        if re.fullmatch(
+            _EXTERNAL_GATEWAYS, f"{service['metadata']['namespace']}/{service['metadata']['name']}"
+        )
+        for ingress in service.get("status", {}).get("loadBalancer", {}).get("ingress", ())
     ]
-    if places:
+    if addresses:
         yield Finding(
-            _SUBJECT, State.OK, f"the gateway is at {places[0]}; *.{domain} must resolve to this address"
+            _SUBJECT, State.OK, f"the gateway is at {addresses[0]}; *.{domain} must resolve to this address"
         )
         return
-    then = "python -m engine up" if is_coming else "set the type of the gateway's Service to LoadBalancer"
-    remedy = f"{then}; then point the DNS record *.{domain} to the gateway's address"
+    first_step = (
+        "python -m engine up" if is_managed else "set the type of the gateway's Service to LoadBalancer"
+    )
+    remedy = f"{first_step}; then point the DNS record *.{domain} to the gateway's address"
     yield Finding(_SUBJECT, State.NOTE, "Knative's gateway has no external address", remedy)
 
 
-def _mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
+def _check_mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
     """Report the addresses that are not ready, those that have waited longest first."""
     list_objects = functools.cache(functools.partial(_list_readable, cluster, namespace))
     now = datetime.datetime.now(datetime.UTC)
-    checked = (find_problem(one, list_objects, now) for one in list_domain_mappings(cluster, namespace))
-    problems = sorted(filter(None, checked), key=lambda one: (not one.overdue, one.since))
-    for problem in problems[:_SHOWN]:
-        found = "is waiting for its certificate" if problem.waits_for_certificate else "is not ready"
+    checked = (
+        find_problem(mapping, list_objects, now) for mapping in list_domain_mappings(cluster, namespace)
+    )
+    problems = sorted(filter(None, checked), key=lambda entry: (not entry.overdue, entry.since))
+    for problem in problems[:_MAX_SHOWN]:
+        message = "is waiting for its certificate" if problem.waits_for_certificate else "is not ready"
         remedy = f"kubectl -n {namespace} describe domainmapping {problem.host}"
         if problem.waits_for_certificate and len(problem.host) <= MAX_CERTIFICATE_HOST:
             remedy = f"kubectl -n {namespace} describe certificates.cert-manager.io {problem.host}"
-        found = ": ".join(filter(None, (f"{problem.host} {found}", problem.message)))
-        yield Finding(_SUBJECT, State.MISSING if problem.overdue else State.NOTE, found, remedy)
-    if others := problems[_SHOWN:]:
-        yield Finding(_SUBJECT, State.NOTE, f"{len(others)} more not ready", "kn-lambda ls")
+        message = ": ".join(filter(None, (f"{problem.host} {message}", problem.message)))
+        yield Finding(_SUBJECT, State.MISSING if problem.overdue else State.NOTE, message, remedy)
+    if omitted := problems[_MAX_SHOWN:]:
+        yield Finding(_SUBJECT, State.NOTE, f"{len(omitted)} more not ready", "kn-lambda ls")
 
 
 def list_domain_mappings(cluster: Cluster, namespace: str) -> list[Manifest]:
     """Return the DomainMappings of a namespace; none if Knative Serving is not installed."""
     kind = cluster.kind(public_address.API_VERSION, "DomainMapping")
     mappings = cluster.client.pages(kind.path(namespace)) if kind else ()
-    return [one for one in mappings if "deletionTimestamp" not in one["metadata"]]
+    return [mapping for mapping in mappings if "deletionTimestamp" not in mapping["metadata"]]
 
 
 def _list_readable(cluster: Cluster, namespace: str, api_version: str, kind: str) -> list[Manifest]:
@@ -181,6 +193,6 @@ def _list_readable(cluster: Cluster, namespace: str, api_version: str, kind: str
     return []
 
 
-def _patch(namespace: str, config: str, data: Manifest) -> str:
+def _patch_command(namespace: str, config: str, data: Manifest) -> str:
     patch = json.dumps({"data": data})
     return f"kubectl -n {namespace} patch configmap config-{config} --type merge -p '{patch}'"

@@ -1,4 +1,4 @@
-"""Checks whether the cluster encrypts Secrets where it keeps them, which is usually etcd."""
+"""Checks whether the cluster encrypts Secrets at rest, usually in etcd."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -13,23 +13,25 @@ from doctor.finding import Finding, State
 
 _SUBJECT: Final = "Secrets at rest"
 _EKS: Final = re.compile(r"\.([a-z]{2}(?:-[a-z]+)+-\d+)\.(?:eks\.amazonaws\.com|api\.aws)", re.IGNORECASE)
-"""Host of an API server of EKS, with its region."""
+"""Matches the host of an EKS API server and captures its region."""
 _FLAG: Final = "--encryption-provider-config"
-_SECONDS: Final = 5
-_HOW_TO_LOOK: Final = {
+_TIMEOUT_SECONDS: Final = 5
+_PROVIDER_HINTS: Final = {
     "-gke.": "gcloud container clusters describe CLUSTER --format='value(databaseEncryption)'",
     ".azmk8s.io": "az aks show -g GROUP -n CLUSTER --query securityProfile.azureKeyVaultKms",
     "+k3s": "k3s secrets-encrypt status, on a server of the cluster",
 }
-"""Commands by a part of the version or the address that tells whose cluster it is."""
-_ELSEWHERE: Final = f"look for {_FLAG} in the API server's arguments, or ask the cluster administrator"
+"""Commands to check manually, by a substring of the version or URL that identifies the provider."""
+_DEFAULT_HINT: Final = f"look for {_FLAG} in the API server's arguments, or ask the cluster administrator"
 
 
-def encryption(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check for encryption: by the API of EKS, or by the arguments of an API server that is a pod."""
+def check_encryption(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Check for encryption through the EKS API, or in the arguments of the API server's pods."""
     url = cluster.client.connection.url
     if eks := _EKS.search(url):
-        yield Finding(_SUBJECT, State.OK, f"encrypted by EKS, {_key(_client(eks[1]), url)}")
+        yield Finding(
+            _SUBJECT, State.OK, f"encrypted by EKS, {_describe_key(_create_eks_client(eks[1]), url)}"
+        )
         return
     commands = [
         " ".join([*container.get("command", ()), *container.get("args", ())])
@@ -38,8 +40,10 @@ def encryption(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Find
         for container in pod["spec"]["containers"]
     ]
     if not commands:
-        whose = f"{cluster.version['gitVersion']} {url}"
-        remedy = next((look for mark, look in _HOW_TO_LOOK.items() if mark in whose), _ELSEWHERE)
+        fingerprint = f"{cluster.version['gitVersion']} {url}"
+        remedy = next(
+            (hint for marker, hint in _PROVIDER_HINTS.items() if marker in fingerprint), _DEFAULT_HINT
+        )
         yield Finding(
             _SUBJECT, State.NOTE, "cannot determine from here whether Secrets are encrypted", remedy
         )
@@ -50,20 +54,24 @@ def encryption(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Find
         yield Finding(_SUBJECT, State.NOTE, f"not encrypted: the API server has no {_FLAG}", remedy)
 
 
-def _client(region: str) -> Any:
-    patience = Config(connect_timeout=_SECONDS, read_timeout=_SECONDS, retries={"total_max_attempts": 1})
-    return botocore.session.get_session().create_client("eks", region_name=region, config=patience)
+def _create_eks_client(region: str) -> Any:
+    config = Config(
+        connect_timeout=_TIMEOUT_SECONDS, read_timeout=_TIMEOUT_SECONDS, retries={"total_max_attempts": 1}
+    )
+    return botocore.session.get_session().create_client("eks", region_name=region, config=config)
 
 
-def _key(eks: Any, url: str) -> str:
-    """Return with which key. EKS encrypts in any case, since Kubernetes 1.28."""
+def _describe_key(eks: Any, url: str) -> str:
+    """Describe the encryption key. EKS always encrypts Secrets since Kubernetes 1.28."""
     try:
         for page in eks.get_paginator("list_clusters").paginate():
             for name in page["clusters"]:
-                found = eks.describe_cluster(name=name)["cluster"]
-                if found.get("endpoint", "").lower() == url.lower().rstrip("/"):
-                    own = [one["provider"]["keyArn"] for one in found.get("encryptionConfig", ())]
-                    return f"with {own[0]}" if own else "with an AWS owned key"
+                cluster = eks.describe_cluster(name=name)["cluster"]
+                if cluster.get("endpoint", "").lower() == url.lower().rstrip("/"):
+                    key_arns = [
+                        encryption["provider"]["keyArn"] for encryption in cluster.get("encryptionConfig", ())
+                    ]
+                    return f"with {key_arns[0]}" if key_arns else "with an AWS owned key"
     except (ClientError, BotoCoreError) as error:
         return f"but the key cannot be determined from here: {error}"
     return "but the key is unknown because the cluster is not in this AWS account"

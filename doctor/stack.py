@@ -22,16 +22,16 @@ class Stack:
     @cached_property
     def _configuration(self) -> configuration.Configuration:
         session = self.session
-        declared, given = session.project.config, session.file.config
+        declared, configured = session.project.config, session.file.config
         return configuration.resolve(
-            session.stack.name, session.project.name, declared, given, session.decrypt
+            session.stack.name, session.project.name, declared, configured, session.decrypt
         )
 
     def cluster(self) -> Source:
         """Return the client configuration of its cluster, from the keys that the provider reads."""
-        given = self._configuration.plain | self._configuration.secret
+        config = self._configuration.plain | self._configuration.secret
         kubeconfig, context, cluster = (
-            given.get(f"kubernetes:{key}", "") for key in ("kubeconfig", "context", "cluster")
+            config.get(f"kubernetes:{key}", "") for key in ("kubeconfig", "context", "cluster")
         )
         return Source(kubeconfig, context, cluster)
 
@@ -39,10 +39,10 @@ class Stack:
         """Return all Kubernetes objects that its program declares. Raises EngineError."""
         project = self.session.project
         program = ProjectProgram(project.folder / project.main)
-        given = self._configuration
-        # With an empty state of its own, every object is a new one.
+        config = self._configuration
+        # With an empty temporary state, the preview creates every object.
         with tempfile.TemporaryDirectory() as state, program.surroundings():
             planned = Engine(FileBackend(state), providers.factories()).preview(
-                self.session.stack, program, config=given.plain, secret_config=given.secret
+                self.session.stack, program, config=config.plain, secret_config=config.secret
             )
         return [unwrap(step.new_inputs) for step in planned.steps if "apiVersion" in step.new_inputs]

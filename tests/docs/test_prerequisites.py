@@ -7,7 +7,7 @@ import pytest
 from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.trigger import DISPATCHER
-from doctor.capacity import NONE, asked
+from doctor.capacity import ZERO, pod_requests
 from tests.components.declaring import environment
 from tests.docs.pages import ROOT, read_page
 
@@ -43,8 +43,8 @@ def test_the_room_that_an_environment_needs_is_what_its_manifests_ask_for(name: 
     declared = environment(name, eventingDelivery=delivery)
     inputs = [declared.inputs(each) for each in declared.requests]
     manifests = [one for one in inputs if "apiVersion" in one]
-    pods = asked(manifests)
-    whole = sum(pods, NONE)
+    pods = pod_requests(manifests)
+    whole = sum(pods, ZERO)
     row = f"| `{name}`, `eventingDelivery: {delivery}` | {len(pods)} | {whole.cores:.1f} | {whole.gib:.1f} |"
 
     assert row in TEXT

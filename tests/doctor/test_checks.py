@@ -8,11 +8,11 @@ import pytest
 from components.manifests.knative import FOR_DOMAINS, KnativeArgs, serving
 from components.manifests.network_policies import NetworkArgs, network_policies
 from doctor import capacity, operators, public_addresses
-from doctor.cluster import DEFAULT_CLASS, Cluster, rights, storage_class, version
+from doctor.cluster import DEFAULT_CLASS, Cluster, check_permissions, check_storage_class, check_version
 from doctor.command import _LABELS
-from doctor.environment import objects
-from doctor.network import cilium, gateway, policies
-from doctor.secrets_at_rest import encryption
+from doctor.environment import check_objects
+from doctor.network import check_cilium, check_gateway, check_policies
+from doctor.secrets_at_rest import check_encryption
 from kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
 from tests.kn_lambda.world import Like
@@ -108,50 +108,65 @@ BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
 
 
 @cases(
-    (version, cluster(minor="29"), [], "missing: v1.29.2…"),
-    (version, cluster(minor="30"), [], "ok: v1.30.2…"),
-    (version, cluster(minor="34+"), [], "ok: v1.34+.2…"),
-    (rights, USER, [made("own/q", QUEUE)], "missing: the account cannot delete Queue in own → …"),
-    (rights, ADMINISTRATOR, [made("own/q", QUEUE)], "ok: the account has all permissions"),
-    (storage_class, cluster(storageclasses=DEFAULT), volumes(""), "ok: fast (default)"),
-    (storage_class, cluster(storageclasses=FAST), volumes("fast"), "ok: fast"),
+    (check_version, cluster(minor="29"), [], "missing: v1.29.2…"),
+    (check_version, cluster(minor="30"), [], "ok: v1.30.2…"),
+    (check_version, cluster(minor="34+"), [], "ok: v1.34+.2…"),
+    (check_permissions, USER, [made("own/q", QUEUE)], "missing: the account cannot delete Queue in own → …"),
+    (check_permissions, ADMINISTRATOR, [made("own/q", QUEUE)], "ok: the account has all permissions"),
+    (check_storage_class, cluster(storageclasses=DEFAULT), volumes(""), "ok: fast (default)"),
+    (check_storage_class, cluster(storageclasses=FAST), volumes("fast"), "ok: fast"),
     (
-        storage_class,
+        check_storage_class,
         cluster(storageclasses=FAST),
         volumes(""),
         "missing: no default StorageClass; …: fast → …",
     ),
     (
-        storage_class,
+        check_storage_class,
         cluster(storageclasses=FAST),
         volumes("gp3"),
         "missing: StorageClass gp3 not found; …: fast → …",
     ),
     (
-        storage_class,
+        check_storage_class,
         cluster(),
         volumes(""),
         "missing: no default StorageClass; the cluster has no StorageClasses → …",
     ),
-    (objects, cluster(RABBITMQ), BOTH, "ok: …not deployed yet…"),
-    (objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects exist and are ready"),
-    (objects, installed(), BOTH, f"missing: RabbitmqCluster events is missing → {REFRESH}…"),
-    (objects, installed(GOING), BOTH, f"missing: …deleted → {REFRESH}…"),
-    (objects, installed(rabbitmq("False")), BOTH, "missing: …endpoints → kubectl -n rabbitmq describe …"),
-    (policies, cluster(), [SERVICE], "note: enforcement is not known yet…"),
-    (policies, cluster(seen="enforced"), [SERVICE], "ok: enforced…"),
-    (policies, cluster(seen="ignored"), [SERVICE], "note: not enforced…"),
-    (encryption, api_server("--encryption-provider-config=/e"), [], "ok: the API server has --encryption-…"),
-    (encryption, api_server("--secure-port=6443"), [], "note: not encrypted: the API server has no …"),
-    (encryption, cluster(build="-gke.100"), [], "note: …are encrypted → gcloud container clusters describe…"),
+    (check_objects, cluster(RABBITMQ), BOTH, "ok: …not deployed yet…"),
+    (check_objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects exist and are ready"),
+    (check_objects, installed(), BOTH, f"missing: RabbitmqCluster events is missing → {REFRESH}…"),
+    (check_objects, installed(GOING), BOTH, f"missing: …deleted → {REFRESH}…"),
     (
-        encryption,
+        check_objects,
+        installed(rabbitmq("False")),
+        BOTH,
+        "missing: …endpoints → kubectl -n rabbitmq describe …",
+    ),
+    (check_policies, cluster(), [SERVICE], "note: enforcement is not known yet…"),
+    (check_policies, cluster(seen="enforced"), [SERVICE], "ok: enforced…"),
+    (check_policies, cluster(seen="ignored"), [SERVICE], "note: not enforced…"),
+    (
+        check_encryption,
+        api_server("--encryption-provider-config=/e"),
+        [],
+        "ok: the API server has --encryption-…",
+    ),
+    (check_encryption, api_server("--secure-port=6443"), [], "note: not encrypted: the API server has no …"),
+    (
+        check_encryption,
+        cluster(build="-gke.100"),
+        [],
+        "note: …are encrypted → gcloud container clusters describe…",
+    ),
+    (
+        check_encryption,
         cluster(url="https://a.hcp.westeurope.azmk8s.io:443"),
         [],
         "note: …are encrypted → az aks show…",
     ),
-    (encryption, cluster(build="+k3s1"), [], "note: …are encrypted → k3s secrets-encrypt status…"),
-    (encryption, cluster(), [], "note: …in the API server's arguments…"),
+    (check_encryption, cluster(build="+k3s1"), [], "note: …are encrypted → k3s secrets-encrypt status…"),
+    (check_encryption, cluster(), [], "note: …in the API server's arguments…"),
 )
 def test_a_check_says_what_it_finds_and_the_remedy(check, there, manifests, finding):
     assert told(check(there, manifests)) == Like(finding)
@@ -182,7 +197,7 @@ def test_a_check_says_what_it_finds_and_the_remedy(check, there, manifests, find
 )
 def test_each_pod_and_a_build_need_room_on_a_node(there, pods, cpu, state, found):
     workload = made("own/one", spec={"replicas": pods, "template": {"spec": asking(cpu, "512Mi")}})
-    (finding,) = capacity.free_room(there, [workload])
+    (finding,) = capacity.check_capacity(there, [workload])
     assert (finding.state, found in finding.found) == (state, True), finding
 
 
@@ -204,7 +219,7 @@ def stack(domain="fn.example.com", ingress="knative-serving"):
 )
 def test_the_gateway_has_to_be_where_and_what_the_stack_says(places, labels, seen, expected, findings):
     services = [made(place, spec={"selector": labels}) for place in places.split()]
-    found = gateway(cluster(seen=seen, services=services), stack(ingress=expected))
+    found = check_gateway(cluster(seen=seen, services=services), stack(ingress=expected))
     assert [(one.state, one.remedy.removeprefix("python -m engine config set ")) for one in found] == findings
 
 
@@ -246,7 +261,9 @@ PUBLIC |= {ISSUER: ready("True"), "domainmappings": [ready("True")]}
 def test_what_a_domain_lacks_is_named_unless_the_stack_sets_it(changes, manifests, wanted):
     documents = {path: found for path, found in (PUBLIC | changes).items() if found}
     there = cluster(("serving.knative.dev/v1beta1", "DomainMapping"), **documents)
-    assert [f"{one.state}: {one.found}" for one in public_addresses.lacks(there, manifests)] == wanted
+    assert [
+        f"{one.state}: {one.found}" for one in public_addresses.check_public_addresses(there, manifests)
+    ] == wanted
 
 
 def topology(tag, **more):
@@ -265,7 +282,7 @@ def topology(tag, **more):
     ([], [], "missing: not installed → kubectl apply"),
 )
 def test_an_operator_has_to_run_and_serve_its_kinds(kinds, deployments, finding):
-    *before, last = operators.look(cluster(*kinds, deployments=deployments), frozenset([QUEUE]))
+    *before, last = operators.check_operators(cluster(*kinds, deployments=deployments), frozenset([QUEUE]))
     assert told([last]).startswith(finding)
     assert ("/v1.20.1/" in last.remedy) == (last.state == "note" or "apply" in finding)
     needed = [("cert-manager", "missing"), ("RabbitMQ cluster operator", "missing")]
@@ -274,7 +291,7 @@ def test_an_operator_has_to_run_and_serve_its_kinds(kinds, deployments, finding)
 
 def test_knative_is_left_to_the_stack_that_installs_it_or_taken_as_it_is():
     def look(there, *kinds):
-        return {one.name: told([one]) for one in operators.look(there, frozenset(kinds))}
+        return {one.name: told([one]) for one in operators.check_operators(there, frozenset(kinds))}
 
     eventing, serving = (("operator.knative.dev/v1beta1", f"Knative{one}") for one in ("Eventing", "Serving"))
     alone = look(cluster(), eventing, BROKER)
@@ -320,7 +337,7 @@ def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatc
         monkeypatch.setenv("AWS_ENDPOINT_URL_EKS", eks.url)
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "a")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "b")
-        found = told(encryption(cluster(url=EKS), []))
+        found = told(check_encryption(cluster(url=EKS), []))
 
     assert found.startswith(f"ok: encrypted by EKS, {finding}")
     assert "/eu-west-1/eks/" in eks.requests[0].headers["Authorization"]
@@ -335,7 +352,7 @@ def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatc
 def test_cilium_has_to_match_nodes_if_the_api_server_is_allowed_by_its_network(cidr, config, notes):
     args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", api_server_cidr=cidr)
     path = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
-    found = cilium(
+    found = check_cilium(
         cluster(**{} if config is None else {path: {"data": config}}), [network_policies(args)["service"]]
     )
     assert ["policyCIDRMatchMode" in one.remedy for one in found] == [True] * notes

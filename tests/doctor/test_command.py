@@ -85,7 +85,7 @@ def test_the_services_settings_are_known_for_buckets_in_aws(tmp_path, monkeypatc
     talk = terminal.connect(os.environ, color="never", non_interactive=True)
     stack = Stack(Session(ROOT, Given(stack="dev", config_file=str(file)), os.environ, talk, {}))
 
-    settings = lost_functions.settings_of(stack.manifests())
+    settings = lost_functions.load_settings(stack.manifests())
 
     assert settings.backend_url.startswith("s3://")
     assert "dev" in settings.context_bucket
@@ -101,7 +101,10 @@ def storage(endpoint):
     env += [{"name": f"STORAGE_{place['key']}", "valueFrom": {"secretKeyRef": place}} for place in places]
     spec = {"template": {"spec": {"containers": [{"env": env}]}}}
     service = {"kind": "Deployment", "metadata": {"name": "knative-lambda-builder"}, "spec": spec}
-    return "".join(f"{one.state}: {one.found}" for one in object_storage.creations(None, [secret, service]))
+    return "".join(
+        f"{one.state}: {one.found}"
+        for one in object_storage.check_conditional_writes(None, [secret, service])
+    )
 
 
 def test_storage_has_to_let_exactly_one_writer_win(tmp_path, monkeypatch):
@@ -147,7 +150,10 @@ async def test_a_bucket_alone_says_what_comes_back_of_functions(tmp_path, monkey
         place = f"s3://states?endpoint={store.url}&use_path_style=true&region=local"
         here = over_s3(store.url, backend_url=place, context_bucket=world.settings.context_bucket)
         away = dataclasses.replace(here, registry="registry.elsewhere")
-        plans = [{one["parser_id"]: one["action"] for one in lost_functions.plans(at)} for at in (here, away)]
+        plans = [
+            {one["parser_id"]: one["action"] for one in lost_functions.plan_restores(at)}
+            for at in (here, away)
+        ]
 
     # Of p2 there is no code, so its old image is the only hope.
     assert plans == [{"p1": "heal", "p2": "heal"}, {"p1": "build", "p2": "heal"}]

@@ -31,7 +31,9 @@ def minutes_ago(minutes):
 
 def check(manifests=None, **objects):
     """Return the findings about public addresses, without those that are in order."""
-    findings = public_addresses.lacks(cluster(*SERVED, **PUBLIC | objects), manifests or stack())
+    findings = public_addresses.check_public_addresses(
+        cluster(*SERVED, **PUBLIC | objects), manifests or stack()
+    )
     return told(one for one in findings if one.state != "ok")
 
 
@@ -102,7 +104,7 @@ def test_cert_manager_is_listed_before_the_restart_that_needs_it():
     ([serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], True),
 )
 def test_a_domain_or_an_issuer_needs_all_kinds_of_cert_manager(manifests, is_needed):
-    assert (("acme.cert-manager.io/v1", "Challenge") in operators.needed(manifests)) == is_needed
+    assert (("acme.cert-manager.io/v1", "Challenge") in operators.required_kinds(manifests)) == is_needed
 
 
 def pod(place="knative-serving/new", labels=CONTROLLER, *, is_ready=False, restarts=3, **metadata):
@@ -129,4 +131,4 @@ def test_an_operator_with_a_crashing_pod_is_not_ok_although_an_old_pod_runs(new,
     controller = running("knative-serving/controller", "controller:1.23", labels=CONTROLLER)
     controller["spec"]["selector"] = {"matchLabels": {"app": "controller"}}
     found = cluster(FUNCTION, deployments=[controller], pods=[new])
-    assert told(operators.look(found, frozenset({FUNCTION}))) == Like(expected)
+    assert told(operators.check_operators(found, frozenset({FUNCTION}))) == Like(expected)

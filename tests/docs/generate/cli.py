@@ -110,7 +110,7 @@ def _env_blocks() -> Iterator[str]:
     yield "Every `env` subcommand except `new`, `doctor` and `restore` accepts these flags:\n"
     yield _table("Flag", global_flags)
     yield _ENV_NEW
-    doctor = doctor_command._parser("kn-lambda env doctor")
+    doctor = doctor_command._build_parser("kn-lambda env doctor")
     yield f"### {doctor.prog}\n"
     yield from _command_blocks(
         doctor.description or "", f"{doctor.prog} [flags]", [], _visible_actions(doctor)
