@@ -72,6 +72,8 @@ class Addresses:
     @classmethod
     def load(cls, data: Path, name: str = _FILE) -> "Addresses":
         """Read the addresses. Raises FileNotFoundError if no platform has run in this folder."""
-        found = json.loads((data / name).read_text())
-        known = {field.name for field in dataclasses.fields(cls)}  # another version may have written the file
-        return cls(**{name: value for name, value in found.items() if name in known})
+        saved = json.loads((data / name).read_text())
+        field_names = {
+            field.name for field in dataclasses.fields(cls)
+        }  # another version may have written the file
+        return cls(**{name: value for name, value in saved.items() if name in field_names})

@@ -11,9 +11,9 @@ HOST = "127.0.0.1"
 
 
 class HttpServer:
-    """Answers requests by one function between `start` and `stop`. `options` are those of aiohttp's server.
+    """Serves requests with one handler between `start` and `stop`. `options` go to aiohttp's server.
 
-    Port 0 takes a free one, which is known after `start`.
+    Port 0 selects a free port, which is known after `start`.
     """
 
     def __init__(
@@ -50,8 +50,8 @@ class HttpServer:
             self._runner = None
 
 
-async def ask_for_body(request: web.BaseRequest) -> None:
-    """Answer `Expect`: clients such as curl and boto3 hold the body back until then."""
+async def send_continue(request: web.BaseRequest) -> None:
+    """Respond to `Expect: 100-continue`. Clients such as curl and boto3 wait for it before the body."""
     if request.headers.get("Expect", "").lower() == "100-continue":
         await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         request.writer.output_size = 0
@@ -60,8 +60,8 @@ async def ask_for_body(request: web.BaseRequest) -> None:
 async def read_at_most(stream: StreamReader, limit: int) -> bytes | None:
     """Return a whole body; None if it has more bytes than the limit."""
     content = bytearray()
-    async for piece in stream.iter_any():
-        content += piece
+    async for chunk in stream.iter_any():
+        content += chunk
         if len(content) > limit:
             return None
     return bytes(content)

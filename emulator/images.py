@@ -135,8 +135,8 @@ class ImageStore:
         for folder in (self._images, self._tags, self._tmp):
             folder.mkdir(parents=True, exist_ok=True)
 
-    def inside(self, text: bytes) -> bytes:
-        """Return a container's text with the paths as in a real one: `/app`, not `…/rootfs/app`."""
+    def to_container_paths(self, text: bytes) -> bytes:
+        """Rewrite host paths in a container's output: `…/rootfs/app` becomes `/app`."""
         return self._rootfs.sub(b"", text)
 
     def add(self, rootfs: Path, config: ImageConfig) -> str:
@@ -242,15 +242,15 @@ class ImageStore:
             return self._tag_file(parsed).read_text()
         except FileNotFoundError:
             raise ImageNotFound(
-                f"no image {parsed.tagged!r} in the local store{self._others(parsed)}"
+                f"no image {parsed.tagged!r} in the local store{self._available_tags(parsed)}"
             ) from None
 
-    def _others(self, wanted: Reference) -> str:
+    def _available_tags(self, reference: Reference) -> str:
         """Return the existing tags of the same repository, for an error message."""
-        repository = wanted.tagged.rpartition(":")[0]
+        repository = reference.tagged.rpartition(":")[0]
         tagged = sorted(unquote(path.name) for path in self._tags.iterdir())
-        there = [name for name in tagged if name.rpartition(":")[0] == repository]
-        return f" (available: {', '.join(there[:5])})" if there else ""
+        available = [name for name in tagged if name.rpartition(":")[0] == repository]
+        return f" (available: {', '.join(available[:5])})" if available else ""
 
     def _read(self, digest: str, *, wanted: str = "") -> Image:
         if not DIGEST.fullmatch(digest):
@@ -274,10 +274,10 @@ class ImageStore:
 
     def _discard(self, digest: str) -> None:
         # Renamed first, so that a half removed image cannot be resolved.
-        grave = Path(tempfile.mkdtemp(prefix="remove-", dir=self._tmp))
+        trash = Path(tempfile.mkdtemp(prefix="remove-", dir=self._tmp))
         with contextlib.suppress(FileNotFoundError):
-            (self._images / digest.removeprefix("sha256:")).rename(grave / "image")
-        _erase(grave)
+            (self._images / digest.removeprefix("sha256:")).rename(trash / "image")
+        _erase(trash)
 
 
 def _rename_unless_present(folder: Path, target: Path) -> None:
@@ -305,8 +305,8 @@ def _entries(rootfs: Path) -> Iterator[dict[str, str | int]]:
     pending = [str(rootfs)]
     base = len(pending[0]) + 1
     while pending:
-        with os.scandir(pending.pop()) as found:
-            for entry in found:
+        with os.scandir(pending.pop()) as scan:
+            for entry in scan:
                 yield _entry(entry, entry.path[base:])
                 if entry.is_dir(follow_symlinks=False):
                     pending.append(entry.path)
@@ -314,17 +314,17 @@ def _entries(rootfs: Path) -> Iterator[dict[str, str | int]]:
 
 def _entry(entry: os.DirEntry[str], path: str) -> dict[str, str | int]:
     status = entry.stat(follow_symlinks=False)
-    described: dict[str, str | int] = {"path": path}
+    description: dict[str, str | int] = {"path": path}
     if stat.S_ISLNK(status.st_mode):
-        return described | {"link": os.readlink(entry.path)}
-    described["mode"] = stat.S_IMODE(status.st_mode)
+        return description | {"link": os.readlink(entry.path)}
+    description["mode"] = stat.S_IMODE(status.st_mode)
     if stat.S_ISDIR(status.st_mode):
-        return described
+        return description
     if not stat.S_ISREG(status.st_mode):
         raise InvalidRootfs(
             f"{path!r} is a device, socket or pipe; an image can contain only files, folders and links"
         )
-    return described | {"sha256": _sha256(entry.path)}
+    return description | {"sha256": _sha256(entry.path)}
 
 
 def _sha256(path: str) -> str:

@@ -1,7 +1,7 @@
-"""Keeps a state in memory for the next process: a file of JSON lines, one a change, rewritten at times.
+"""Persists in-memory state as a file of JSON lines, one per change, with periodic compaction.
 
-A line is written when `append` returns, so it survives the end of the process, also by `kill -9`. Lines are
-not synced to the disk one by one: a power failure may lose the last ones.
+A line is written when `append` returns, so it survives the end of the process, even by `kill -9`. Lines are
+not synced to disk individually, so a power failure may lose the last ones.
 """
 
 import contextlib
@@ -21,9 +21,9 @@ def encode(value: Any) -> bytes:
 
 
 class LineFile:
-    """One file. Synchronous; for one process and one thread. Read it before the first `append`.
+    """One file. Synchronous, for one process and one thread. Read it before the first `append`.
 
-    `state` returns the lines that make the present state.
+    `state` returns the lines that represent the current state.
     """
 
     def __init__(self, path: Path, state: Callable[[], Iterable[Any]]) -> None:
@@ -57,7 +57,7 @@ class LineFile:
         self._path.unlink(missing_ok=True)
 
     def _rewrite(self) -> None:
-        """Replace the content by the present state, whole or not at all, and continue after it."""
+        """Atomically replace the content with the current state."""
         self._path.parent.mkdir(parents=True, exist_ok=True)
         staging = self._path.with_suffix(".new")
         file = os.open(staging, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)

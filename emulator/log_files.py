@@ -10,7 +10,7 @@ import re
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
-LEFT_OUT = re.compile(rb"\[(\d+) earlier lines are left out\]\n")
+TRUNCATION_MARKER = re.compile(rb"\[(\d+) earlier lines are left out\]\n")
 """First line of a log that was shortened."""
 MAX_BYTES = 10 * 1024 * 1024
 """Size in bytes beyond which a log file loses its older half."""
@@ -29,9 +29,9 @@ def tail(path: Path, max_bytes: int) -> bytes:
 
 
 async def read(path: Path, ended: Callable[[], bool], *, follow: bool = False) -> AsyncIterator[bytes]:
-    """Yield the log in pieces, of whole lines where they are long enough for several.
+    """Yield the log in chunks, which end at a line boundary where possible.
 
-    With `follow` it goes on until `ended` says that nothing more will be written.
+    With `follow`, continue until `ended` reports that nothing more will be written.
     """
     position = 0
     while True:
@@ -52,8 +52,8 @@ def _chunk(path: Path, position: int) -> bytes:
         return b""
     with path.open("rb") as file:
         file.seek(position)
-        found = file.read(_CHUNK_BYTES)
-    return found[: found.rfind(b"\n") + 1] or found if len(found) == _CHUNK_BYTES else found
+        data = file.read(_CHUNK_BYTES)
+    return data[: data.rfind(b"\n") + 1] or data if len(data) == _CHUNK_BYTES else data
 
 
 def shorten(path: Path) -> None:
@@ -61,7 +61,7 @@ def shorten(path: Path) -> None:
     if path.stat().st_size > MAX_BYTES:
         content = path.read_bytes()
         end = content.find(b"\n", len(content) - MAX_BYTES // 2) + 1
-        before = LEFT_OUT.match(content)
+        before = TRUNCATION_MARKER.match(content)
         lines = content.count(b"\n", 0, end) + (int(before[1]) - 1 if before else 0)
         with path.open("r+b") as file:
             # Containers have the file open for appending, so they continue after these lines.

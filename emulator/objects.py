@@ -1,4 +1,4 @@
-"""Small things that all parts do with Kubernetes objects. Pure, but for the clock and generated names."""
+"""Helpers for Kubernetes objects. Pure, except for the clock and generated names."""
 
 import datetime
 import secrets
@@ -46,18 +46,21 @@ def at(value: Any, path: str, default: Any = None) -> Any:
     return default if value is None else value
 
 
-def each(value: Any, pattern: str, path: str = "") -> Iterator[tuple[str, Any]]:
-    """Yield path and value of all that is at a dotted path. `a|b` is both fields, `*` each item of a list."""
+def iter_matches(value: Any, pattern: str, path: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the path and value of each match of a dotted pattern.
+
+    `a|b` matches both fields, and `*` each item of a list.
+    """
     if not pattern:
         yield path.removeprefix("."), value
         return
     step, _, rest = pattern.partition(".")
     if step == "*":
         for index, item in enumerate(value):
-            yield from each(item, rest, f"{path}[{index}]")
+            yield from iter_matches(item, rest, f"{path}[{index}]")
     for name in step.split("|") if isinstance(value, dict) else ():
         if name in value:
-            yield from each(value[name], rest, f"{path}.{name}")
+            yield from iter_matches(value[name], rest, f"{path}.{name}")
 
 
 def label(obj: Json, name: str) -> str:
@@ -71,7 +74,7 @@ def with_metadata(obj: Json, **changes: Any) -> Json:
     return obj | {"metadata": {name: value for name, value in metadata.items() if value is not None}}
 
 
-def is_going(obj: Json) -> bool:
+def is_terminating(obj: Json) -> bool:
     """Return whether an object is being deleted."""
     return "deletionTimestamp" in obj["metadata"]
 
@@ -90,7 +93,14 @@ def owner_reference(owner: Json) -> Json:
 
 def controller_of(obj: Json) -> Json:
     """Return the owner reference of the object's controller, empty where it has none."""
-    return next((one for one in obj["metadata"].get("ownerReferences", ()) if one.get("controller")), {})
+    return next(
+        (
+            reference
+            for reference in obj["metadata"].get("ownerReferences", ())
+            if reference.get("controller")
+        ),
+        {},
+    )
 
 
 def condition(obj: Json, type: str) -> Json:

@@ -1,8 +1,8 @@
-"""The platform process: API server, node, Knative Serving and Eventing, object storage, on one event loop.
+"""The platform process: API server, node, Knative Serving and Eventing, and object storage.
 
-`python -m emulator.platform --data DIR --cache DIR` writes `kubeconfig` and `addresses.json` into the data
-folder once everything answers, logs to standard error, and stops everything on SIGTERM.
-It does not know functions: their objects are created through the API, as in a cluster.
+All run on one event loop. `python -m emulator.platform --data DIR --cache DIR` writes `kubeconfig` and
+`addresses.json` to the data folder once everything is ready. It logs to standard error, and stops everything
+on SIGTERM. It knows nothing about functions: their objects are created through the API, as in a cluster.
 """
 
 import argparse
@@ -39,7 +39,7 @@ from emulator.http_server import HttpServer
 from emulator.images import ImageConfig, ImageStore
 from emulator.node import JobController, Node, NodeOptions
 from emulator.objectstore import ObjectStore
-from emulator.ports import or_any
+from emulator.ports import preferred_or_any
 from emulator.serving import Serving, ServingOptions
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -49,10 +49,10 @@ _Part = TypeVar("_Part", bound=HttpServer | Node | JobController | Serving)
 async def start(options: argparse.Namespace, running: AsyncExitStack) -> None:
     """Start all parts in the order of their dependencies, then announce them. `running` stops them."""
 
-    async def begin(part: _Part) -> _Part:
-        await part.start()
-        running.push_async_callback(part.stop)
-        return part
+    async def start_component(component: _Part) -> _Part:
+        await component.start()
+        running.push_async_callback(component.stop)
+        return component
 
     def log(name: str) -> logging.Logger | None:
         return logging.getLogger(f"requests.{name}") if options.log_requests else None
@@ -63,17 +63,25 @@ async def start(options: argparse.Namespace, running: AsyncExitStack) -> None:
     register_images(images, options.cache.resolve())
     for bucket in (SOURCE_BUCKET, CONTEXT_BUCKET):
         (data / "buckets" / bucket).mkdir(parents=True, exist_ok=True)
-    api = await begin(ApiServer(store, tokens, port=or_any(options.api_port), access_log=log("api")))
-    storage = await begin(
-        ObjectStore(data / "buckets", port=or_any(options.storage_port), access_log=log("storage"))
+    api = await start_component(
+        ApiServer(store, tokens, port=preferred_or_any(options.api_port), access_log=log("api"))
+    )
+    storage = await start_component(
+        ObjectStore(data / "buckets", port=preferred_or_any(options.storage_port), access_log=log("storage"))
     )
     limits = NodeOptions(max_concurrent_jobs=options.max_builds)
-    node = await begin(Node(store, tokens, images, api_url=api.url, data_dir=data / "node", options=limits))
+    node = await start_component(
+        Node(store, tokens, images, api_url=api.url, data_dir=data / "node", options=limits)
+    )
     api.logs = node.logs
-    await begin(JobController(store))
+    await start_component(JobController(store))
     scaling = ServingOptions(scale_to_zero_seconds=options.scale_to_zero_seconds)
-    serving = await begin(Serving(store, images, port=or_any(options.gateway_port), options=scaling))
-    eventing = await begin(Eventing(store, port=or_any(options.eventing_port), data_dir=data / "eventing"))
+    serving = await start_component(
+        Serving(store, images, port=preferred_or_any(options.gateway_port), options=scaling)
+    )
+    eventing = await start_component(
+        Eventing(store, port=preferred_or_any(options.eventing_port), data_dir=data / "eventing")
+    )
 
     addresses = Addresses(
         api=api.url,
@@ -93,7 +101,7 @@ def register_images(images: ImageStore, cache: Path) -> None:
     register_builder_images(
         images, kaniko_image=KANIKO_IMAGE, repo_root=ROOT, cache_dir=cache, base_images=(PYTHON_IMAGE,)
     )
-    for toolchain in installed_languages.found().values():
+    for toolchain in installed_languages.installed().values():
         for reference in toolchain.images:
             images.register_builtin(reference, programs_image(toolchain.folder, toolchain.env))
     variables = {"PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin", "PYTHONPATH": str(ROOT)}

@@ -31,22 +31,22 @@ _FREE_RANGE = range(20_000, 32_000)
 """Below the range of outgoing connections, which could take a port before the server listens on it."""
 
 
-_held: dict[int, int] = {}
+_port_locks: dict[int, int] = {}
 """Locks of the ports that this process has reserved, as file descriptors."""
 
 
-def or_any(wanted: int) -> int:
-    """Return the wanted port if it is free on loopback, else 0, which lets a server take any."""
-    return wanted if wanted and _is_free(wanted) and _is_ours(wanted) else 0
+def preferred_or_any(preferred: int) -> int:
+    """Return the preferred port if it is free on loopback, or else 0, which selects any port."""
+    return preferred if preferred and _is_free(preferred) and _try_reserve(preferred) else 0
 
 
-def free_port(wanted: int) -> int:
-    """Return the wanted port, or another free one on loopback, for a server that starts later."""
-    if wanted and _is_free(wanted) and _is_ours(wanted):
-        return wanted
+def free_port(preferred: int) -> int:
+    """Return the preferred port or another free one on loopback, for a server that starts later."""
+    if preferred and _is_free(preferred) and _try_reserve(preferred):
+        return preferred
     candidates = random.sample(_FREE_RANGE, 200)
     try:
-        return next(port for port in candidates if _is_free(port) and _is_ours(port))
+        return next(port for port in candidates if _is_free(port) and _try_reserve(port))
     except StopIteration:
         raise OSError(f"no free TCP port on 127.0.0.1 after trying 200 ports in {_FREE_RANGE}") from None
 
@@ -59,7 +59,7 @@ def _is_free(port: int) -> bool:
     return False
 
 
-def _is_ours(port: int) -> bool:
+def _try_reserve(port: int) -> bool:
     """Lock a port, and return whether no other process has reserved it.
 
     Otherwise two platforms that start at the same moment would take the same port. The kernel frees the locks
@@ -67,7 +67,7 @@ def _is_ours(port: int) -> bool:
     """
     folder = Path(tempfile.gettempdir()) / f"knative-lambda-ports-{os.getuid()}"
     folder.mkdir(mode=0o700, exist_ok=True)
-    if port in _held:
+    if port in _port_locks:
         return True
     lock = os.open(folder / str(port), os.O_RDWR | os.O_CREAT, 0o600)
     try:
@@ -75,5 +75,5 @@ def _is_ours(port: int) -> bool:
     except BlockingIOError:
         os.close(lock)
         return False
-    _held[port] = lock
+    _port_locks[port] = lock
     return True

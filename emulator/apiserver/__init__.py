@@ -1,5 +1,5 @@
-"""The local platform's API server: an implementation of Kubernetes' REST protocol.
+"""The local platform's API server: an implementation of the Kubernetes REST protocol.
 
-`store.Store` applies the rules for reading and changing objects, which `etcd` keeps. `server.ApiServer`
-serves it over HTTP, `kinds` lists the supported kinds, `schemas` defines their field names and types.
+`store.Store` applies the rules for reading and changing objects, and `etcd` stores them. `server.ApiServer`
+serves the store over HTTP. `kinds` lists the supported kinds, and `schemas` defines their fields and types.
 """

@@ -1,4 +1,4 @@
-"""The API server's certificate. Each start makes one."""
+"""The API server's self-signed certificate, created at each start."""
 
 import datetime
 import ipaddress
@@ -15,7 +15,7 @@ from emulator.objects import now
 
 
 def self_signed(common_name: str) -> tuple[bytes, ssl.SSLContext]:
-    """Return a new certificate for this machine as PEM, and the context of a server that shows it."""
+    """Return a new PEM certificate for this machine, and a server TLS context that presents it."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, common_name)])
     names = [x509.IPAddress(ipaddress.ip_address(HOST)), x509.DNSName("localhost")]

@@ -10,10 +10,10 @@ from collections.abc import Callable
 
 from emulator.apiserver import kinds
 from emulator.apiserver.kinds import Kind
-from emulator.objects import Json, at, each, timestamp, with_metadata
+from emulator.objects import Json, at, iter_matches, timestamp, with_metadata
 
 Defaults = list[tuple[str, Json | Callable[[Json], Json]]]
-"""The pattern of places, as for `each`, and their values or what makes them. They are set in this order."""
+"""Pairs of a path pattern and its default values, or a function that returns them. Applied in order."""
 
 _SERVER_METADATA = (
     "uid",
@@ -116,10 +116,10 @@ _DEFAULTS: dict[Kind, Defaults] = {
 def set_defaults(kind: Kind, obj: Json) -> None:
     """Set the defaults of a decoded object, in place."""
     for pattern, values in _DEFAULTS.get(kind, ()):
-        for _, place in each(obj, pattern):
-            for name, value in (values(place) if callable(values) else values).items():
-                if value is not None and name not in place:
-                    place[name] = copy.deepcopy(value)
+        for _, target in iter_matches(obj, pattern):
+            for name, value in (values(target) if callable(values) else values).items():
+                if value is not None and name not in target:
+                    target[name] = copy.deepcopy(value)
     metadata = obj["metadata"]
     if kind is kinds.NAMESPACE and "name" in metadata:
         metadata.setdefault("labels", {})["kubernetes.io/metadata.name"] = metadata["name"]
@@ -132,11 +132,11 @@ def set_defaults(kind: Kind, obj: Json) -> None:
         at(obj, "spec.subscriber.ref", {}).setdefault("namespace", metadata.get("namespace", ""))
 
 
-def stamped(kind: Kind, obj: Json) -> Json:
+def with_server_fields(kind: Kind, obj: Json) -> Json:
     """Return a new object with its identity, generation 1 and first status. It shares parts with `obj`."""
     uid, generation = str(uuid.uuid4()), 1 if "spec" in obj else None
-    own = {"uid": uid, "creationTimestamp": timestamp(), "generation": generation}
-    obj = with_metadata(obj, **dict.fromkeys(_SERVER_METADATA) | own)
+    server_fields = {"uid": uid, "creationTimestamp": timestamp(), "generation": generation}
+    obj = with_metadata(obj, **dict.fromkeys(_SERVER_METADATA) | server_fields)
     if kind is kinds.NAMESPACE:
         return obj | {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
     if kind is kinds.JOB and not obj["spec"].get("manualSelector"):
@@ -149,13 +149,13 @@ def stamped(kind: Kind, obj: Json) -> Json:
     return obj
 
 
-def carried_over(kind: Kind, live: Json, obj: Json, subresource: str) -> Json:
+def merge_update(kind: Kind, live: Json, obj: Json, subresource: str) -> Json:
     """Return the object to store for an update: what the caller may write of `obj`, the rest of `live`."""
     rest, with_status = (live, obj) if subresource else (obj, live)
     if kind.status:
         rest = {name: value for name, value in rest.items() if name != "status"}
         rest |= {"status": with_status["status"]} if "status" in with_status else {}
-    own = {name: live["metadata"].get(name) for name in (*_SERVER_METADATA, "resourceVersion")}
+    server_fields = {name: live["metadata"].get(name) for name in (*_SERVER_METADATA, "resourceVersion")}
     if rest.get("spec") != live.get("spec"):
-        own["generation"] = (own["generation"] or 0) + 1
-    return with_metadata(rest, **own)
+        server_fields["generation"] = (server_fields["generation"] or 0) + 1
+    return with_metadata(rest, **server_fields)

@@ -1,4 +1,4 @@
-"""API errors as `Status` objects. The texts are the real server's: clients and users search for them."""
+"""API errors as `Status` objects. The messages match the real server's, which clients rely on."""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -37,14 +37,14 @@ def status(outcome: str, **fields: Any) -> Json:
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": outcome, **fields}
 
 
-def about(kind: Kind, name: str) -> Json:
+def object_details(kind: Kind, name: str) -> Json:
     """Return the `details` that name an object."""
     return {"name": name, "kind": kind.plural} | ({"group": kind.group} if kind.group else {})
 
 
 def not_found(kind: Kind, name: str) -> ApiError:
     """Return the 404 of an object that does not exist."""
-    return ApiError(404, "NotFound", f'{kind.resource} "{name}" not found', **about(kind, name))
+    return ApiError(404, "NotFound", f'{kind.resource} "{name}" not found', **object_details(kind, name))
 
 
 def path_not_found() -> ApiError:
@@ -52,18 +52,21 @@ def path_not_found() -> ApiError:
     return ApiError(404, "NotFound", "the server could not find the requested resource")
 
 
-def conflict(kind: Kind, name: str, why: str) -> ApiError:
+def conflict(kind: Kind, name: str, cause: str) -> ApiError:
     """Return the 409 of a write that conflicts with another one, or whose precondition is not met."""
-    text = f'Operation cannot be fulfilled on {kind.resource} "{name}": {why}'
-    return ApiError(409, "Conflict", text, **about(kind, name))
+    text = f'Operation cannot be fulfilled on {kind.resource} "{name}": {cause}'
+    return ApiError(409, "Conflict", text, **object_details(kind, name))
 
 
 def invalid(kind: Kind, name: str, causes: Sequence[Cause]) -> ApiError:
     """Return the 422 of an invalid object, with all causes."""
     texts = ", ".join(f"{cause.field}: {cause.message}" for cause in causes)
-    shown = f"[{texts}]" if len(causes) > 1 else texts
-    text = f'{kind.kind}{kind.resource.removeprefix(kind.plural)} "{name}" is invalid: {shown}'
-    details = about(kind, name) | {"kind": kind.kind, "causes": [cause._asdict() for cause in causes]}
+    summary = f"[{texts}]" if len(causes) > 1 else texts
+    text = f'{kind.kind}{kind.resource.removeprefix(kind.plural)} "{name}" is invalid: {summary}'
+    details = object_details(kind, name) | {
+        "kind": kind.kind,
+        "causes": [cause._asdict() for cause in causes],
+    }
     return ApiError(422, "Invalid", text, **details)
 
 
@@ -72,10 +75,14 @@ def bad_request(message: str) -> ApiError:
     return ApiError(400, "BadRequest", message)
 
 
-def forbidden(kind: Kind, name: str, why: str, **more: Any) -> ApiError:
+def forbidden(kind: Kind, name: str, cause: str, **details: Any) -> ApiError:
     """Return the 403 of a request that the caller's permissions or the object's state forbid."""
-    text = f'{kind.resource} "{name}" is forbidden: {why}' if name else f"{kind.resource} is forbidden: {why}"
-    return ApiError(403, "Forbidden", text, **about(kind, name), **more)
+    text = (
+        f'{kind.resource} "{name}" is forbidden: {cause}'
+        if name
+        else f"{kind.resource} is forbidden: {cause}"
+    )
+    return ApiError(403, "Forbidden", text, **object_details(kind, name), **details)
 
 
 def not_applicable(problem: str) -> ApiError:

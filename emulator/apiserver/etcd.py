@@ -18,11 +18,14 @@ from emulator.apiserver.selectors import Match
 from emulator.json_lines import LineFile
 from emulator.objects import Json, Key, key, with_metadata
 
-FLEETING: Final = (EVENT, POD)
-"""Kinds that end with the process: a pod's containers do, and a cluster keeps events for an hour only."""
+EPHEMERAL_KINDS: Final = (EVENT, POD)
+"""Kinds that are not persisted.
 
-HISTORY = 512
-"""Changes kept per kind, for watches that resume. Older ones answer 410 Gone. Each takes about 15 KB."""
+A pod's containers end with the process, and a cluster keeps events for only an hour.
+"""
+
+MAX_HISTORY = 512
+"""Changes retained per kind, for resumed watches. Older revisions return 410 Gone. Each takes about 15 KB."""
 
 
 class Event(NamedTuple):
@@ -39,27 +42,27 @@ class _Change(NamedTuple):
 
 
 class Watch:
-    """An async iterator of Events, which wait until they are read. It is in `among` until it is closed."""
+    """An async iterator of queued Events. It stays in `registry` until it is closed."""
 
-    def __init__(self, selected: Match, among: list["Watch"]) -> None:
-        self._selected = selected
-        self._among = among
+    def __init__(self, matches: Match, registry: list["Watch"]) -> None:
+        self._matches = matches
+        self._registry = registry
         self._pending: asyncio.Queue[Event | None] = asyncio.Queue()
-        among.append(self)
+        registry.append(self)
 
-    def see(self, change: _Change) -> None:
+    def notify(self, change: _Change) -> None:
         """Queue a change. An object that the selector no longer matches counts as deleted."""
-        was = change.before is not None and self._selected(change.before)
-        if change.after is not None and self._selected(change.after):
-            self._pending.put_nowait(Event("MODIFIED" if was else "ADDED", change.after))
-        elif was and change.before is not None:
+        matched_before = change.before is not None and self._matches(change.before)
+        if change.after is not None and self._matches(change.after):
+            self._pending.put_nowait(Event("MODIFIED" if matched_before else "ADDED", change.after))
+        elif matched_before and change.before is not None:
             last = with_metadata(change.before, resourceVersion=str(change.revision))
             self._pending.put_nowait(Event("DELETED", last))
 
     def close(self) -> None:
         """End the iteration after the pending events. May be called twice."""
-        if self in self._among:
-            self._among.remove(self)
+        if self in self._registry:
+            self._registry.remove(self)
             self._pending.put_nowait(None)
 
     def __aiter__(self) -> Self:
@@ -82,7 +85,7 @@ class Storage:
         self.tables: dict[Kind, dict[Key, Json]] = defaultdict(dict)
         self._watches: dict[Kind, list[Watch]] = defaultdict(list)
         self._history: dict[Kind, deque[_Change]] = defaultdict(deque)
-        self._forgotten: dict[Kind, int] = {}
+        self._compacted: dict[Kind, int] = {}
         """Revision of the newest change that was removed from a history."""
         self._file = LineFile(path, self._lines) if path else None
         for line in self._file.load() if self._file else ():
@@ -93,9 +96,9 @@ class Storage:
         """Return one object, or None. The namespace counts only for kinds that have one."""
         return self.tables[kind].get(((namespace or "") if kind.namespaced else "", name))
 
-    def select(self, kind: Kind, selected: Match) -> list[Json]:
+    def select(self, kind: Kind, matches: Match) -> list[Json]:
         """Return objects in the order of namespace and name."""
-        return sorted(filter(selected, self.tables[kind].values()), key=key)
+        return sorted(filter(matches, self.tables[kind].values()), key=key)
 
     def put(self, kind: Kind, obj: Json) -> Json:
         """Store and publish a new state of an object. Return it with its new resourceVersion."""
@@ -105,20 +108,20 @@ class Storage:
         """Remove an object and publish that. Return its last state with the new resourceVersion."""
         return self._commit("DELETED", kind, obj)
 
-    def watch(self, kind: Kind, selected: Match, since: str | None) -> Watch:
+    def watch(self, kind: Kind, matches: Match, since: str | None) -> Watch:
         """Start a watch after the revision `since`. Without it, the watch begins with ADDED of all objects.
 
         Raises ApiError 410 for a revision that never existed, or whose following changes are no longer kept.
         """
         if not since or since == "0":
-            missed = [_Change(0, None, obj) for obj in self.select(kind, selected)]
-        elif since.isdecimal() and self._forgotten.get(kind, self._loaded) <= int(since) <= self.revision:
+            missed = [_Change(0, None, obj) for obj in self.select(kind, matches)]
+        elif since.isdecimal() and self._compacted.get(kind, self._loaded) <= int(since) <= self.revision:
             missed = [change for change in self._history[kind] if change.revision > int(since)]
         else:
             raise ApiError(410, "Expired", f"too old resource version: {since} ({self.revision})")
-        watch = Watch(selected, self._watches[kind])
+        watch = Watch(matches, self._watches[kind])
         for change in missed:
-            watch.see(change)
+            watch.notify(change)
         return watch
 
     def close(self) -> None:
@@ -129,16 +132,16 @@ class Storage:
     def _commit(self, type_: str, kind: Kind, obj: Json) -> Json:
         self.revision += 1
         obj = with_metadata(obj, resourceVersion=str(self.revision))
-        if self._file and kind not in FLEETING:
+        if self._file and kind not in EPHEMERAL_KINDS:
             self._file.append({"type": type_, "object": obj})
         change = _Change(self.revision, self.tables[kind].get(key(obj)), None if type_ == "DELETED" else obj)
         self._replay(type_, obj)
         history = self._history[kind]
         history.append(change)
-        if len(history) > HISTORY:
-            self._forgotten[kind] = history.popleft().revision
+        if len(history) > MAX_HISTORY:
+            self._compacted[kind] = history.popleft().revision
         for watch in self._watches[kind]:
-            watch.see(change)
+            watch.notify(change)
         return obj
 
     def _replay(self, type_: str, obj: Json) -> None:
@@ -154,5 +157,5 @@ class Storage:
         """Yield a line for each object. A bookmark keeps the revision, which may be that of a deletion."""
         yield {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(self.revision)}}}
         for kind, table in self.tables.items():
-            if kind not in FLEETING:
+            if kind not in EPHEMERAL_KINDS:
                 yield from ({"type": "MODIFIED", "object": obj} for obj in table.values())

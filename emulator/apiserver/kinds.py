@@ -6,7 +6,7 @@ from typing import Final
 
 @dataclass(frozen=True, eq=False)
 class Kind:
-    """One kind of one group and version. There is one object for each, which is known by its identity."""
+    """One kind of one group and version. Instances are singletons and compare by identity."""
 
     api_version: str
     kind: str
@@ -14,7 +14,7 @@ class Kind:
     """The resource's name in paths, such as `configmaps`."""
     short_names: str = ""
     categories: str = ""
-    """Like `short_names` other names for kubectl, with spaces between them."""
+    """Like `short_names`: space-separated aliases for kubectl."""
     _: KW_ONLY
     namespaced: bool = True
     status: bool = True
@@ -128,7 +128,7 @@ ACCESS_REVIEW: Final = Kind(
     namespaced=False,
     status=False,
 )
-"""The question whether one may do something. It is only posted."""
+"""A permission check. It is only created, never stored."""
 
 
 def kind_of(obj: dict[str, str]) -> Kind | None:

@@ -9,10 +9,10 @@ from typing import Any
 
 from emulator.apiserver import kinds
 from emulator.apiserver.kinds import Kind
-from emulator.objects import Json, at, condition, each, is_going, is_true, label, now
+from emulator.objects import Json, at, condition, is_terminating, is_true, iter_matches, label, now
 
 Columns = dict[str, str | Callable[[Json], Any]]
-"""By its heading the path of each column's value, or what makes it."""
+"""Maps each column's heading to the path of its value, or to a function that computes it."""
 
 
 def table(kind: Kind, objects: list[Json], revision: str) -> Json:
@@ -34,7 +34,9 @@ def table(kind: Kind, objects: list[Json], revision: str) -> Json:
         ],
         "rows": [
             {
-                "cells": [one(obj) if callable(one) else at(obj, one, "") for one in columns.values()],
+                "cells": [
+                    column(obj) if callable(column) else at(obj, column, "") for column in columns.values()
+                ],
                 "object": obj,
             }
             for obj in objects
@@ -42,38 +44,38 @@ def table(kind: Kind, objects: list[Json], revision: str) -> Json:
     }
 
 
-def _span(start: str | None, end: str | None = None) -> str:
+def _format_age(start: str | None, end: str | None = None) -> str:
     """Return the time between two timestamps, or since one, as kubectl shows it: `45s`, `3m`, `5h`, `12d`."""
     if not start:
         return ""
     parse = datetime.datetime.fromisoformat
     seconds = max(0, int(((parse(end) if end else now()) - parse(start)).total_seconds()))
-    for unit, size, below in (("s", 1, 120), ("m", 60, 180), ("h", 3600, 48)):
-        if seconds // size < below:
+    for unit, size, limit in (("s", 1, 120), ("m", 60, 180), ("h", 3600, 48)):
+        if seconds // size < limit:
             return f"{seconds // size}{unit}"
     return f"{seconds // 86400}d"
 
 
-def _all(obj: Json, pattern: str) -> list[Any]:
-    return [value for _, value in each(obj, pattern)]
+def _values_at(obj: Json, pattern: str) -> list[Any]:
+    return [value for _, value in iter_matches(obj, pattern)]
 
 
 def _pod_status(pod: Json) -> str:
     phase = at(pod, "status.phase")
-    reasons = _all(pod, "status.reason") + _all(
+    reasons = _values_at(pod, "status.reason") + _values_at(
         pod, "status.containerStatuses.*.state.waiting|terminated.reason"
     )
     reasons = [phase, *(reason for reason in reasons if (reason, phase) != ("Completed", "Running"))]
-    return "Terminating" if is_going(pod) else str(reasons[-1])
+    return "Terminating" if is_terminating(pod) else str(reasons[-1])
 
 
 def _job_status(job: Json) -> str:
     ends = (name for name in ("Complete", "Failed", "Suspended") if is_true(job, name))
-    return "Terminating" if is_going(job) else next(ends, "Running")
+    return "Terminating" if is_terminating(job) else next(ends, "Running")
 
 
-_AGE: Columns = {"Age": lambda obj: _span(obj["metadata"]["creationTimestamp"])}
-_DATA: Columns = {"Data": lambda obj: sum(map(len, _all(obj, "data|binaryData")))}
+_AGE: Columns = {"Age": lambda obj: _format_age(obj["metadata"]["creationTimestamp"])}
+_DATA: Columns = {"Data": lambda obj: sum(map(len, _values_at(obj, "data|binaryData")))}
 _ROLE: Columns = {
     "Role": lambda binding: f"{at(binding, 'roleRef.kind')}/{at(binding, 'roleRef.name')}",
     **_AGE,
@@ -89,28 +91,28 @@ _LATEST: Columns = {
 _COLUMNS: dict[Kind, Columns] = {
     kinds.POD: {
         "Ready": lambda pod: (
-            f"{sum(_all(pod, 'status.containerStatuses.*.ready'))}/{len(pod['spec']['containers'])}"
+            f"{sum(_values_at(pod, 'status.containerStatuses.*.ready'))}/{len(pod['spec']['containers'])}"
         ),
         "Status": _pod_status,
-        "Restarts": lambda pod: sum(_all(pod, "status.containerStatuses.*.restartCount")),
+        "Restarts": lambda pod: sum(_values_at(pod, "status.containerStatuses.*.restartCount")),
         **_AGE,
     },
     kinds.JOB: {
         "Status": _job_status,
         "Completions": lambda job: f"{at(job, 'status.succeeded', 0)}/{at(job, 'spec.completions', 1)}",
-        "Duration": lambda job: _span(at(job, "status.startTime"), at(job, "status.completionTime")),
+        "Duration": lambda job: _format_age(at(job, "status.startTime"), at(job, "status.completionTime")),
         **_AGE,
     },
     kinds.NAMESPACE: {"Status": "status.phase", **_AGE},
     kinds.CONFIGMAP: _DATA | _AGE,
     kinds.SECRET: {"Type": "type", **_DATA, **_AGE},
     kinds.EVENT: {
-        "Last Seen": lambda event: _span(
+        "Last Seen": lambda event: _format_age(
             event.get("lastTimestamp") or event["metadata"]["creationTimestamp"]
         ),
         "Type": "type",
         "Reason": "reason",
-        "Object": lambda event: "/".join(_all(event, "involvedObject.kind|name")).lower(),
+        "Object": lambda event: "/".join(_values_at(event, "involvedObject.kind|name")).lower(),
         "Message": "message",
     },
     kinds.ROLEBINDING: _ROLE,
@@ -131,8 +133,8 @@ _COLUMNS: dict[Kind, Columns] = {
 _WIDE: dict[Kind, Columns] = {
     kinds.POD: {"IP": "status.podIP"},
     kinds.JOB: {
-        "Containers": lambda job: ",".join(_all(job, "spec.template.spec.containers.*.name")),
-        "Images": lambda job: ",".join(_all(job, "spec.template.spec.containers.*.image")),
+        "Containers": lambda job: ",".join(_values_at(job, "spec.template.spec.containers.*.name")),
+        "Images": lambda job: ",".join(_values_at(job, "spec.template.spec.containers.*.image")),
     },
 }
-"""Further columns, for `-o wide`."""
+"""Additional columns for `-o wide`."""

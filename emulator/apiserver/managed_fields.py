@@ -1,10 +1,11 @@
-"""Who owns which field of an object (`metadata.managedFields`), and server-side apply. Pure.
+"""Field ownership (`metadata.managedFields`) and server-side apply, as pure functions.
 
 A field is the path of its keys, written as in fieldsV1: `f:name` for a field, `k:{"name":"x"}` for an item of
-a keyed list, and `v:"x"` for one of a set. Leaves and items are owned, the maps around them are not.
+a keyed list, and `v:"x"` for an item of a set. Leaves and items are owned; the maps that contain them are
+not.
 
-Departures from the real server: no cap on the number of managers, no special care of kubectl's last-applied
-annotation, and one API version per kind, so that nothing is ever converted.
+Differences from the real server: the number of managers is unlimited, kubectl's last-applied annotation is
+not treated specially, and each kind has one API version, so nothing is converted.
 """
 
 import json
@@ -63,12 +64,17 @@ def load(entries: list[Json] | None) -> Managers:
 
 
 def dump(managers: Managers) -> list[Json] | None:
-    """Return managedFields, appliers first; None if nobody owns anything."""
+    """Return managedFields with appliers first, or None if no field has an owner."""
     entries = [
-        {"manager": who.name, "operation": who.operation, "apiVersion": who.api_version, "time": owned.time}
+        {
+            "manager": manager.name,
+            "operation": manager.operation,
+            "apiVersion": manager.api_version,
+            "time": owned.time,
+        }
         | {"fieldsType": "FieldsV1", "fieldsV1": _tree(owned.fields)}
-        | ({"subresource": who.subresource} if who.subresource else {})
-        for who, owned in sorted(managers.items())
+        | ({"subresource": manager.subresource} if manager.subresource else {})
+        for manager, owned in sorted(managers.items())
         if owned.fields
     ]
     return entries or None
@@ -78,14 +84,14 @@ def _members(tree: Json, path: Path = ()) -> Iterator[Path]:
     """Yield the paths of a tree of fieldsV1: those of nodes that are empty or have the key `.`."""
     if path and (not tree or "." in tree):
         yield path
-    for name, below in tree.items():
-        if name != "." and isinstance(below, dict):
-            yield from _members(below, (*path, name))
+    for name, subtree in tree.items():
+        if name != "." and isinstance(subtree, dict):
+            yield from _members(subtree, (*path, name))
 
 
 def _tree(paths: Iterable[Path]) -> Json:
     tree: Json = {}
-    for path in sorted(paths, reverse=True):  # what is below a path comes first
+    for path in sorted(paths, reverse=True):  # descendants sort before their path
         node = tree
         for name in path:
             node = node.setdefault(name, {})
@@ -97,12 +103,12 @@ def _tree(paths: Iterable[Path]) -> Json:
 def after_update(schema: Schema, managers: Managers, writer: Manager, old: Json, new: Json) -> Managers:
     """Return the managers after a plain write: the writer owns its changes, deleted fields have no owner."""
     try:
-        taken, gone = _changed(schema, old, new), _changed(schema, new, old)
+        changed, removed = _changed_fields(schema, old, new), _changed_fields(schema, new, old)
     except KeyError:
         return managers  # A list item without its key. Validation rejects the object with a better message.
-    result = _without(managers, taken | gone)
-    if taken:
-        result[writer] = Owned(taken | (result[writer].fields if writer in result else set()), timestamp())
+    result = _without(managers, changed | removed)
+    if changed:
+        result[writer] = Owned(changed | (result[writer].fields if writer in result else set()), timestamp())
     return result
 
 
@@ -114,24 +120,24 @@ def apply(
     Raises ApiError 409 with the conflicting fields unless forced, 400 for a list with duplicate keys.
     """
     try:
-        claimed, merged = _changed(schema, {}, config), _merged(schema, live, config)
+        claimed, merged = _changed_fields(schema, {}, config), _merge(schema, live, config)
     except KeyError as error:
         raise not_applicable(f"associative list without key: missing field {error}") from None
     last = managers.get(applier, Owned(set(), ""))
     others = {manager: owned for manager, owned in managers.items() if manager != applier}
     if released := last.fields - claimed:
-        held = claimed.union(_UNOWNED, *(owned.fields for owned in others.values()))
-        merged = _pruned(schema, merged, _tree(released), _tree(held))
-    taken, gone = _changed(schema, live, merged), _changed(schema, merged, live)
+        retained = claimed.union(_UNOWNED, *(owned.fields for owned in others.values()))
+        merged = _prune(schema, merged, _tree(released), _tree(retained))
+    changed, removed = _changed_fields(schema, live, merged), _changed_fields(schema, merged, live)
     causes = [
-        Cause("FieldManagerConflict", f"conflict with {manager}", _shown(path))
+        Cause("FieldManagerConflict", f"conflict with {manager}", _format_path(path))
         for manager, owned in sorted(others.items())
-        for path in sorted(taken & owned.fields)
+        for path in sorted(changed & owned.fields)
     ]
     if causes and not force:
         raise _conflicts(causes)
-    own = last if last.fields == claimed else Owned(claimed, timestamp())
-    return merged, _without(others, taken | gone) | {applier: own}
+    ownership = last if last.fields == claimed else Owned(claimed, timestamp())
+    return merged, _without(others, changed | removed) | {applier: ownership}
 
 
 def _without(managers: Managers, fields: Set[Path]) -> Managers:
@@ -151,7 +157,7 @@ def _conflicts(causes: list[Cause]) -> ApiError:
     )
 
 
-def _shown(path: Path) -> str:
+def _format_path(path: Path) -> str:
     """Return a path as error texts write it: `.spec.containers[name="x"].image`."""
 
     def step(sort: str, text: str) -> str:
@@ -186,50 +192,52 @@ def _item_key(schema: Schema, item: Any) -> str:
     return f"k:{json.dumps(keys, separators=(',', ':'), sort_keys=True)}"
 
 
-def _below(schema: Schema, key: str) -> Schema:
+def _child_schema(schema: Schema, key: str) -> Schema:
     return schemas.field(schema, key[2:]) if key[0] == "f" else schemas.item(schema)
 
 
-def _joined(like: Any, parts: Json) -> Any:
+def _from_parts(original: Any, parts: Json) -> Any:
     """Return the list or map of these parts."""
-    return list(parts.values()) if isinstance(like, list) else {key[2:]: one for key, one in parts.items()}
+    return (
+        list(parts.values()) if isinstance(original, list) else {key[2:]: part for key, part in parts.items()}
+    )
 
 
-def _changed(schema: Schema, old: Any, new: Any, path: Path = ()) -> set[Path]:
+def _changed_fields(schema: Schema, old: Any, new: Any, path: Path = ()) -> set[Path]:
     """Return the fields of `new` that `old` lacks, or has with another value."""
     if old == new or (len(path) > 1 and path in _UNOWNED):
         return set()
     parts, before = _parts(schema, new), _parts(schema, old) or {}
     is_owned = parts is None or (old is _ABSENT and (not parts or path[-1][0] == "k"))
-    found = {path} - _UNOWNED if is_owned else set()
+    changed = {path} - _UNOWNED if is_owned else set()
     for key, value in (parts or {}).items():
-        found |= _changed(_below(schema, key), before.get(key, _ABSENT), value, (*path, key))
-    return found
+        changed |= _changed_fields(_child_schema(schema, key), before.get(key, _ABSENT), value, (*path, key))
+    return changed
 
 
-def _merged(schema: Schema, live: Any, config: Any) -> Any:
+def _merge(schema: Schema, live: Any, config: Any) -> Any:
     """Return the live value with the configuration merged into it."""
-    wanted, present = _parts(schema, config), _parts(schema, live)
-    if wanted is not None and len(wanted) != len(config):
+    desired, present = _parts(schema, config), _parts(schema, live)
+    if desired is not None and len(desired) != len(config):
         raise bad_request("failed to create typed patch object: duplicate entries for a list key")
-    if wanted is None or present is None or type(live) is not type(config):
+    if desired is None or present is None or type(live) is not type(config):
         return config
     parts = present | {
-        key: _merged(_below(schema, key), present.get(key), one) for key, one in wanted.items()
+        key: _merge(_child_schema(schema, key), present.get(key), part) for key, part in desired.items()
     }
-    # The configuration's items come in its order; all others keep their places.
-    ours = iter(wanted)
-    order = [next(ours) if key in wanted else key for key in parts]
-    return _joined(config, {key: parts[key] for key in order})
+    # The configuration's items follow its order. All others keep their positions.
+    desired_keys = iter(desired)
+    order = [next(desired_keys) if key in desired else key for key in parts]
+    return _from_parts(config, {key: parts[key] for key in order})
 
 
-def _pruned(schema: Schema, value: Any, released: Json, held: Json) -> Any:
-    """Return the value without what the tree `released` has, but for what the tree `held` has."""
+def _prune(schema: Schema, value: Any, released: Json, retained: Json) -> Any:
+    """Remove the fields in the tree `released`, except those in the tree `retained`."""
     if (parts := _parts(schema, value)) is None:
         return value
     for key in released.keys() & parts.keys():
-        if key in held or (key[0] == "k" and released[key] and "." not in released[key]):
-            parts[key] = _pruned(_below(schema, key), parts[key], released[key], held.get(key, {}))
+        if key in retained or (key[0] == "k" and released[key] and "." not in released[key]):
+            parts[key] = _prune(_child_schema(schema, key), parts[key], released[key], retained.get(key, {}))
         else:
             del parts[key]
-    return _joined(value, parts)
+    return _from_parts(value, parts)

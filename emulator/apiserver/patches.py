@@ -15,7 +15,7 @@ from emulator.objects import Json
 PatchType = Literal["merge", "json", "strategic"]
 
 
-def patched(kind: Kind, live: Json, patch: Any, patch_type: PatchType) -> Any:
+def apply_patch(kind: Kind, live: Json, patch: Any, patch_type: PatchType) -> Any:
     """Return the live object with the patch applied. Raises ApiError 400, 415, 422 where it does not fit."""
     if not isinstance(patch, list if patch_type == "json" else dict):
         raise bad_request(f"a {patch_type} patch cannot be a {type(patch).__name__}")
@@ -41,13 +41,13 @@ def _merge(target: Any, patch: Any) -> Any:
 
 
 def _json_patch(live: Json, operations: Any) -> Any:
-    whole = {"": copy.deepcopy(live)}  # so that the empty path, too, is a place in something
+    root = {"": copy.deepcopy(live)}  # wrapped, so that the empty path also has a parent
     for operation in operations:
         name, value = operation["op"], operation.get("value")
         if name in ("move", "copy"):
-            parent, key = _place(whole, operation["from"])
+            parent, key = _resolve_pointer(root, operation["from"])
             name, value = "add", parent.pop(key) if name == "move" else copy.deepcopy(parent[key])
-        parent, key = _place(whole, operation["path"])
+        parent, key = _resolve_pointer(root, operation["path"])
         if name == "add" and isinstance(parent, list):
             parent.insert(key, value)
         elif name == "add" or (name == "replace" and parent[key] is not None):
@@ -56,10 +56,10 @@ def _json_patch(live: Json, operations: Any) -> Any:
             del parent[key]
         elif name != "test" or parent[key] != value:
             raise ValueError(f"{name} of {operation['path']} failed")
-    return whole[""]
+    return root[""]
 
 
-def _place(parent: Any, pointer: str) -> tuple[Any, Any]:
+def _resolve_pointer(parent: Any, pointer: str) -> tuple[Any, Any]:
     """Return the map or list in which a JSON pointer ends, and the key or index there."""
     key: Any = None
     for step in pointer.split("/"):
@@ -76,9 +76,9 @@ def _strategic(schema: Schema, target: Any, patch: Any) -> Any:
         return _merge_list(schema, target or [], patch)
     if not isinstance(patch, dict):
         return patch
-    is_kept = isinstance(target, dict) and patch.get("$patch", "merge") == "merge"
+    keeps_target = isinstance(target, dict) and patch.get("$patch", "merge") == "merge"
     result = {
-        key: target[key] for key in (target if is_kept else ()) if key in patch.get("$retainKeys", [key])
+        key: target[key] for key in (target if keeps_target else ()) if key in patch.get("$retainKeys", [key])
     }
     for key, value in patch.items():
         if not key.startswith("$"):
@@ -99,20 +99,22 @@ def _merge_list(schema: Schema, target: list[Any], patch: list[Any]) -> list[Any
         return target + [item for item in patch if item not in target]
     result = list(target)
     for item in patch:
-        place = next(
-            (index for index, known in enumerate(result) if known.get(key) == item[key]), len(result)
+        position = next(
+            (index for index, existing in enumerate(result) if existing.get(key) == item[key]), len(result)
         )
-        merged = _strategic(schemas.item(schema), next(iter(result[place:]), None), item)
-        result[place : place + 1] = [] if item.get("$patch") == "delete" else [merged]
+        merged = _strategic(schemas.item(schema), next(iter(result[position:]), None), item)
+        result[position : position + 1] = [] if item.get("$patch") == "delete" else [merged]
     return result
 
 
 def _ordered(key: str | None, items: list[Any], order: list[Any]) -> list[Any]:
-    """Return the items with those that `order` names in that order. All others keep their places."""
+    """Sort the items that `order` names. All others keep their positions."""
 
     def name(item: Any) -> Any:
         return item.get(key) if key else item
 
     names = [name(item) for item in order]
-    ours = iter(sorted((one for one in items if name(one) in names), key=lambda one: names.index(name(one))))
-    return [next(ours) if name(item) in names else item for item in items]
+    ordered = iter(
+        sorted((entry for entry in items if name(entry) in names), key=lambda entry: names.index(name(entry)))
+    )
+    return [next(ordered) if name(item) in names else item for item in items]

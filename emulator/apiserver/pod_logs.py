@@ -14,8 +14,8 @@ from aiohttp import web
 
 from emulator.apiserver.errors import bad_request
 from emulator.apiserver.requests import is_set
-from emulator.log_files import LEFT_OUT
-from emulator.objects import Json, at, each, key
+from emulator.log_files import TRUNCATION_MARKER
+from emulator.objects import Json, at, iter_matches, key
 
 LogSource = Callable[[str, str, str, bool, bool], AsyncIterator[bytes]]
 """Yields a container's log: (namespace, pod, container, follow, previous)."""
@@ -69,48 +69,51 @@ class PodLogs:
         self._times: Callable[[str], _Times] = functools.lru_cache(_MAX_LOGS)(lambda log: _Times())
 
     async def send(self, request: web.BaseRequest, pod: Json, source: LogSource) -> web.StreamResponse:
-        """Send a container's log as plain text. With `follow`, `tailLines` says nothing."""
+        """Send a container's log as plain text. With `follow`, `tailLines` is ignored."""
         query, follow, previous = request.query, is_set(request, "follow"), is_set(request, "previous")
         container = _container(pod, query.get("container", ""))
         log = f"{pod['metadata']['uid']} {container} {_restarts(pod, container) - previous}"
-        pieces = source(*key(pod), container, follow, previous)
+        chunks = source(*key(pod), container, follow, previous)
         since, tail, limit = _since(query), query.get("tailLines", ""), query.get("limitBytes", "")
         if since or is_set(request, "timestamps") or (tail.isdecimal() and not follow):
-            pieces = _chosen(
-                _timed(pieces, self._times(log)),
+            chunks = _select_records(
+                _timed_records(chunks, self._times(log)),
                 since,
                 int(tail) if tail.isdecimal() and not follow else None,
                 stamped=is_set(request, "timestamps"),
             )
         response = web.StreamResponse(headers={"Content-Type": "text/plain"})
         await response.prepare(request)
-        left = int(limit) if limit.isdecimal() else sys.maxsize
+        remaining = int(limit) if limit.isdecimal() else sys.maxsize
         with contextlib.suppress(ConnectionError):
-            async for piece in pieces:
-                await response.write(piece[:left])
-                if (left := left - len(piece)) <= 0:
+            async for chunk in chunks:
+                await response.write(chunk[:remaining])
+                if (remaining := remaining - len(chunk)) <= 0:
                     break
         return response
 
 
-def _container(pod: Json, wanted: str) -> str:
+def _container(pod: Json, requested: str) -> str:
     """Return the container to read. Raises ApiError 400 if it does not exist, or must be named."""
-    name, main = key(pod)[1], [one["name"] for one in pod["spec"]["containers"]]
-    wanted = wanted or at(pod, "metadata.annotations", {}).get(_DEFAULT_CONTAINER, "")
-    if not wanted and len(main) > 1:
+    name, main = key(pod)[1], [container["name"] for container in pod["spec"]["containers"]]
+    requested = requested or at(pod, "metadata.annotations", {}).get(_DEFAULT_CONTAINER, "")
+    if not requested and len(main) > 1:
         raise bad_request(
             f"a container name must be specified for pod {name}, choose one of: [{' '.join(main)}]"
         )
-    if wanted and wanted not in dict(each(pod, "spec.initContainers|containers.*.name")).values():
-        raise bad_request(f"container {wanted} is not valid for pod {name}")
-    return str(wanted or main[0])
+    if (
+        requested
+        and requested not in dict(iter_matches(pod, "spec.initContainers|containers.*.name")).values()
+    ):
+        raise bad_request(f"container {requested} is not valid for pod {name}")
+    return str(requested or main[0])
 
 
 def _restarts(pod: Json, container: str) -> int:
     """Return the restart count, since each start has its own log. Raises ApiError 400 before the first."""
-    statuses = (one for _, one in each(pod, "status.initContainerStatuses|containerStatuses.*"))
+    statuses = (entry for _, entry in iter_matches(pod, "status.initContainerStatuses|containerStatuses.*"))
     unknown: Json = {"state": {"waiting": {}}} if at(pod, "status.phase") == "Pending" else {}
-    status = next((one for one in statuses if one.get("name") == container), unknown)
+    status = next((entry for entry in statuses if entry.get("name") == container), unknown)
     if (waiting := at(status, "state.waiting")) is not None and not status.get("restartCount"):
         reason = waiting.get("reason", "ContainerCreating")
         raise bad_request(f'container "{container}" in pod "{key(pod)[1]}" is waiting to start: {reason}')
@@ -128,27 +131,31 @@ def _since(query: Mapping[str, str]) -> int:
         raise bad_request(f"sinceSeconds or sinceTime: {error}") from None
 
 
-async def _timed(pieces: AsyncIterator[bytes], times: _Times) -> AsyncIterator[list[_Record]]:
-    """Yield the records of each piece."""
+async def _timed_records(chunks: AsyncIterator[bytes], times: _Times) -> AsyncIterator[list[_Record]]:
+    """Yield the records of each chunk."""
     number = 0
-    async for lines in _lines(pieces):
-        left_out = LEFT_OUT.fullmatch(lines[0]) if number == 0 and lines else None
-        first = int(left_out[1]) if left_out else number + 1
+    async for lines in _lines(chunks):
+        truncation = TRUNCATION_MARKER.fullmatch(lines[0]) if number == 0 and lines else None
+        first = int(truncation[1]) if truncation else number + 1
         number = first + len(lines) - 1
-        yield [record for each, line in enumerate(lines, first) for record in times.split(each, line)]
+        yield [
+            record
+            for line_number, line in enumerate(lines, first)
+            for record in times.split(line_number, line)
+        ]
 
 
-async def _lines(pieces: AsyncIterator[bytes]) -> AsyncIterator[list[bytes]]:
+async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[list[bytes]]:
     rest = b""
-    async for piece in pieces:
-        *whole, rest = (rest + piece).split(b"\n")
-        yield [line + b"\n" for line in whole]
+    async for chunk in chunks:
+        *complete, rest = (rest + chunk).split(b"\n")
+        yield [line + b"\n" for line in complete]
     if rest:
         yield [rest]
 
 
-async def _chosen(
-    pieces: AsyncIterator[list[_Record]], since: int, tail: int | None, *, stamped: bool
+async def _select_records(
+    batches: AsyncIterator[list[_Record]], since: int, tail: int | None, *, stamped: bool
 ) -> AsyncIterator[bytes]:
     """Yield the selected records. A record gets a timestamp if it starts a line, or the tail."""
 
@@ -160,7 +167,7 @@ async def _chosen(
         )
 
     last: deque[_Record] = deque(maxlen=tail)
-    async for records in pieces:
+    async for records in batches:
         if tail is None:
             yield join(records)
         else:

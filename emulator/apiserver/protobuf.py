@@ -33,19 +33,19 @@ def decode_object(body: bytes) -> dict[str, Any]:
         raise bad_request(f"the body cannot be decoded as protobuf: {error!r}") from None
 
 
-def _unsupported(what: str) -> ApiError:
+def _unsupported(subject: str) -> ApiError:
     advice = (
         "send JSON instead, for example with `kubectl create … --dry-run=client -o yaml | kubectl apply -f -`"
     )
     return ApiError(
-        415, "UnsupportedMediaType", f"the local platform cannot decode {what} from protobuf; {advice}"
+        415, "UnsupportedMediaType", f"the local platform cannot decode {subject} from protobuf; {advice}"
     )
 
 
 def _read(message: Message, data: bytes) -> dict[str, Any]:
     result: dict[str, Any] = {}
     for number, value in _fields(data):
-        # Go sends a plain field even if it was never set. One that was set must not be lost without a word.
+        # Go sends a plain field even if it was never set. A field that was set must not be dropped silently.
         if number not in message:
             if value:
                 raise _unsupported("all fields of this object")
@@ -99,8 +99,8 @@ def _struct(message: Message) -> Reader:
     return lambda data: _read(message, data)
 
 
-def _texts(*names: str) -> Reader:
-    """Return the reader of a struct of texts, whose numbers count from 1."""
+def _string_struct(*names: str) -> Reader:
+    """Return the reader of a struct of strings whose field numbers start at 1."""
     return _struct({number: (name, _text) for number, name in enumerate(names, 1)})
 
 
@@ -108,27 +108,27 @@ _NAMES: Message = {1: ("name", _text), 2: ("generateName", _text), 3: ("namespac
 _METADATA = ("metadata", _struct({**_NAMES, 11: ("labels{}", _text), 12: ("annotations{}", _text)}))
 _STATUS = ("", _text)
 """Has no name, and is left out: the server sets it."""
-_RULE = _texts("verbs[]", "apiGroups[]", "resources[]", "resourceNames[]", "nonResourceURLs[]")
+_RULE = _string_struct("verbs[]", "apiGroups[]", "resources[]", "resourceNames[]", "nonResourceURLs[]")
 _ROLE: Message = {1: _METADATA, 2: ("rules[]", _RULE)}
 _BINDING: Message = {
     1: _METADATA,
-    2: ("subjects[]", _texts("kind", "apiGroup", "name", "namespace")),
-    3: ("roleRef", _texts("apiGroup", "kind", "name")),
+    2: ("subjects[]", _string_struct("kind", "apiGroup", "name", "namespace")),
+    3: ("roleRef", _string_struct("apiGroup", "kind", "name")),
 }
 _TOKEN: Message = {
     1: ("audiences[]", _text),
-    3: ("boundObjectRef", _texts("kind", "apiVersion", "name", "uid")),
+    3: ("boundObjectRef", _string_struct("kind", "apiVersion", "name", "uid")),
     4: ("expirationSeconds", operator.index),
 }
 _ACCESS: Message = {
     1: (
         "resourceAttributes",
-        _texts("namespace", "verb", "group", "version", "resource", "subresource", "name"),
+        _string_struct("namespace", "verb", "group", "version", "resource", "subresource", "name"),
     ),
-    2: ("nonResourceAttributes", _texts("path", "verb")),
+    2: ("nonResourceAttributes", _string_struct("path", "verb")),
 }
 _KINDS: Mapping[str, Message] = {
-    "Namespace": {1: _METADATA, 2: ("spec", _texts("finalizers[]")), 3: _STATUS},
+    "Namespace": {1: _METADATA, 2: ("spec", _string_struct("finalizers[]")), 3: _STATUS},
     "ConfigMap": {1: _METADATA, 2: ("data{}", _text), 3: ("binaryData{}", _base64)},
     "Secret": {1: _METADATA, 2: ("data{}", _base64), 3: ("type", _text), 4: ("stringData{}", _text)},
     "ServiceAccount": {1: _METADATA},
@@ -140,7 +140,7 @@ _KINDS: Mapping[str, Message] = {
     "SelfSubjectAccessReview": {1: _METADATA, 2: ("spec", _struct(_ACCESS)), 3: _STATUS},
     "DeleteOptions": {
         1: ("gracePeriodSeconds", operator.index),
-        2: ("preconditions", _texts("uid", "resourceVersion")),
+        2: ("preconditions", _string_struct("uid", "resourceVersion")),
         4: ("propagationPolicy", _text),
         5: ("dryRun[]", _text),
     },

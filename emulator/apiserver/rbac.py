@@ -23,29 +23,27 @@ class Attributes(NamedTuple):
     name: str
 
 
-def denial(store: Store, user: User, asked: Attributes) -> str:
+def denial_reason(store: Store, user: User, attributes: Attributes) -> str:
     """Return why the user may not do something, in the real server's words; empty if it is allowed."""
-    resource = f"{asked.resource}/{asked.subresource}".removesuffix("/")
-    wanted = {"verbs": asked.verb, "apiGroups": asked.group, "resources": resource}
+    resource = f"{attributes.resource}/{attributes.subresource}".removesuffix("/")
+    required = {"verbs": attributes.verb, "apiGroups": attributes.group, "resources": resource}
     if user is ADMIN or any(
-        all({"*", value} & set(rule.get(part, ())) for part, value in wanted.items())
-        and asked.name in rule.get("resourceNames", [asked.name])
-        for rule in _rules_of(store, user, asked.namespace)
+        all({"*", value} & set(rule.get(part, ())) for part, value in required.items())
+        and attributes.name in rule.get("resourceNames", [attributes.name])
+        for rule in _rules_of(store, user, attributes.namespace)
     ):
         return ""
-    where = f'in the namespace "{asked.namespace}"' if asked.namespace else "at the cluster scope"
-    return (
-        f'User "{user.name}" cannot {asked.verb} resource "{resource}" in API group "{asked.group}" {where}'
-    )
+    scope = f'in the namespace "{attributes.namespace}"' if attributes.namespace else "at the cluster scope"
+    return f'User "{user.name}" cannot {attributes.verb} resource "{resource}" in API group "{attributes.group}" {scope}'
 
 
 def _rules_of(store: Store, user: User, namespace: str) -> Iterator[Json]:
     """Yield the rules bound to a user, cluster-wide and in a namespace."""
     for binding in store.list(CLUSTERROLEBINDING) + (store.list(ROLEBINDING, namespace) if namespace else []):
-        place = binding["metadata"].get("namespace", "")
-        if any(_is_subject(subject, user, place) for subject in binding.get("subjects", ())):
+        binding_namespace = binding["metadata"].get("namespace", "")
+        if any(_is_subject(subject, user, binding_namespace) for subject in binding.get("subjects", ())):
             kind = ROLE if binding["roleRef"]["kind"] == "Role" else CLUSTERROLE
-            yield from at(store.find(kind, place, binding["roleRef"]["name"]), "rules", ())
+            yield from at(store.find(kind, binding_namespace, binding["roleRef"]["name"]), "rules", ())
 
 
 def _is_subject(subject: Json, user: User, namespace: str) -> bool:

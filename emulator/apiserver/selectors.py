@@ -17,7 +17,7 @@ _FIELDS = re.compile(
     r"metadata\.(name|namespace)|spec\.(nodeName|restartPolicy|serviceAccountName)"
     r"|status\.(phase|podIP|successful)|involvedObject\.\w+|reason|type"
 )
-"""What the real server selects by, for one kind or another. Others are refused: they would match nothing."""
+"""The fields that the real server can select by. Others are rejected, because they would match nothing."""
 
 
 def compile_selectors(namespace: str | None, labels: str, fields: str) -> Match:
@@ -31,18 +31,18 @@ def compile_selectors(namespace: str | None, labels: str, fields: str) -> Match:
 
 def _label(term: str) -> Match:
     if match := _SET_BASED.fullmatch(term) or _EQUALITY.fullmatch(term):
-        name, is_wanted = match["key"], match["op"] not in ("notin", "!=")
+        name, should_match = match["key"], match["op"] not in ("notin", "!=")
         values = {value.strip() for value in match["values"].split(",")}
-        return lambda obj: (obj["metadata"].get("labels", {}).get(name) in values) is is_wanted
+        return lambda obj: (obj["metadata"].get("labels", {}).get(name) in values) is should_match
     if match := _EXISTENCE.fullmatch(term):
-        name, is_wanted = match["key"], not match["op"]
-        return lambda obj: (name in obj["metadata"].get("labels", {})) is is_wanted
+        name, should_match = match["key"], not match["op"]
+        return lambda obj: (name in obj["metadata"].get("labels", {})) is should_match
     raise bad_request(f"unable to parse requirement: {term!r}")
 
 
 def _field(term: str) -> Match:
     if not (match := _EQUALITY.fullmatch(term)) or not _FIELDS.fullmatch(match["key"]):
         raise bad_request(f"invalid field selector, or field label not supported: {term!r}")
-    path, value, is_wanted = match["key"], match["values"], match["op"] != "!="
+    path, value, should_match = match["key"], match["values"], match["op"] != "!="
     path, default = ("status.succeeded", 0) if path == "status.successful" else (path, "")  # of Jobs
-    return lambda obj: (str(at(obj, path, default)) == value) is is_wanted
+    return lambda obj: (str(at(obj, path, default)) == value) is should_match

@@ -1,7 +1,7 @@
-"""What an object must be like, and what of it cannot change.
+"""Validates objects and rejects changes to immutable fields.
 
-It is incomplete on purpose: it has the rules that the platform's own objects could break, and those that the
-controllers here rely on.
+It is deliberately incomplete. It has the rules that the platform's own objects could break, and those that
+the emulator's controllers rely on.
 """
 
 import json
@@ -13,11 +13,11 @@ from emulator.apiserver import kinds, schemas
 from emulator.apiserver.errors import ApiError, Cause, bad_request, invalid
 from emulator.apiserver.kinds import Kind
 from emulator.apiserver.schemas import Schema, quantities
-from emulator.objects import Json, at, each
+from emulator.objects import Json, at, iter_matches
 
 Causes = Iterator[Cause]
 Form = tuple[str, int, str]
-"""The pattern of a text, its greatest length, and what it consists of in words."""
+"""A string's pattern, its maximum length, and a description of the allowed characters."""
 
 _PART, _WORD = "[a-z0-9]([-a-z0-9]*[a-z0-9])?", "[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
 _LABEL: Form = (_PART, 63, "a-z, 0-9 or '-', starting and ending with an alphanumeric character")
@@ -53,7 +53,10 @@ _MAX_ANNOTATIONS_BYTES, _MAX_DATA_BYTES = 256 << 10, 1 << 20
 _POD_SPECS = {kinds.POD: "spec", kinds.JOB: "spec.template.spec", kinds.DEPLOYMENT: "spec.template.spec"}
 _REVISION_SPECS = {kinds.KSERVICE: "spec.template.spec", kinds.REVISION: "spec"}
 _ROLES = {kinds.ROLEBINDING: ("ClusterRole", "Role"), kinds.CLUSTERROLEBINDING: ("ClusterRole",)}
-"""What a binding may refer to. `rbac` relies on it: it takes all but a Role for a ClusterRole."""
+"""The kinds that a binding may refer to.
+
+`rbac` relies on this: it treats anything but a Role as a ClusterRole.
+"""
 _IMMUTABLE = {
     kinds.POD: ("spec.containers", "spec.initContainers", "spec.volumes", "spec.restartPolicy"),
     kinds.JOB: ("spec.completions", "spec.selector", "spec.template", "spec.completionMode"),
@@ -65,15 +68,15 @@ _IMMUTABLE = {
 
 
 def validate(kind: Kind, obj: Json, live: Json | None = None) -> None:
-    """Raise ApiError 422 with all that is wrong with a new or changed object; 400 where a webhook would."""
-    causes = [*_metadata(kind, obj["metadata"]), *(_changes(kind, live, obj) if live else ())]
+    """Raise ApiError 422 with all errors of a new or changed object, or 400 where a webhook would."""
+    causes = [*_check_metadata(kind, obj["metadata"]), *(_check_immutable(kind, live, obj) if live else ())]
     written = {name: obj[name] for name in (["metadata"] if kind.custom else obj) if name != "status"}
-    causes += _missing(schemas.root(kind), written, "")
-    _ask_webhooks(kind, obj, live)
+    causes += _check_required(schemas.root(kind), written, "")
+    _emulate_webhooks(kind, obj, live)
     if kind in _POD_SPECS:
-        causes += _pod(kind, at(obj, _POD_SPECS[kind], {}), _POD_SPECS[kind])
+        causes += _check_pod(kind, at(obj, _POD_SPECS[kind], {}), _POD_SPECS[kind])
     if kind in (kinds.CONFIGMAP, kinds.SECRET):
-        causes += _data(obj)
+        causes += _check_data(obj)
     if kind in _ROLES and (role := at(obj, "roleRef.kind", "")) not in _ROLES[kind]:
         text = f'Unsupported value: "{role}": supported values: {", ".join(_ROLES[kind])}'
         causes.append(Cause("FieldValueNotSupported", text, "roleRef.kind"))
@@ -81,26 +84,26 @@ def validate(kind: Kind, obj: Json, live: Json | None = None) -> None:
         raise invalid(kind, obj["metadata"].get("name", ""), causes)
 
 
-def _metadata(kind: Kind, metadata: Json) -> Causes:
+def _check_metadata(kind: Kind, metadata: Json) -> Causes:
     if metadata.get("name"):
-        yield from _matched("metadata.name", metadata["name"], _NAMES.get(kind, _SUBDOMAIN))
+        yield from _check_format("metadata.name", metadata["name"], _NAMES.get(kind, _SUBDOMAIN))
     else:
         yield _required("metadata.name", ": name or generateName is required")
     for name, value in metadata.get("labels", {}).items():
-        yield from _matched("metadata.labels", name, _LABEL_KEY)
-        yield from _matched("metadata.labels", value, _LABEL_VALUE)
+        yield from _check_format("metadata.labels", name, _LABEL_KEY)
+        yield from _check_format("metadata.labels", value, _LABEL_VALUE)
     annotations = metadata.get("annotations", {})
     for name in annotations:
-        yield from _matched("metadata.annotations", name.lower(), _LABEL_KEY)
+        yield from _check_format("metadata.annotations", name.lower(), _LABEL_KEY)
     if sum(len(name) + len(value) for name, value in annotations.items()) > _MAX_ANNOTATIONS_BYTES:
         yield _too_long("metadata.annotations", _MAX_ANNOTATIONS_BYTES)
 
 
-def _missing(schema: Schema, value: Any, path: str) -> Causes:
-    """Yield the required texts and numbers that are not there."""
+def _check_required(schema: Schema, value: Any, path: str) -> Causes:
+    """Yield a cause for each missing required string or number."""
     if isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _missing(schemas.item(schema), item, f"{path}[{index}]")
+            yield from _check_required(schemas.item(schema), item, f"{path}[{index}]")
     elif isinstance(value, dict) and "properties" in schema:
         for name in schema.get("required", ()):
             if (
@@ -110,63 +113,63 @@ def _missing(schema: Schema, value: Any, path: str) -> Causes:
             ):
                 yield _required(f"{path[1:]}.{name}")
         for name, inner in value.items():
-            yield from _missing(schemas.field(schema, name), inner, f"{path}.{name}")
+            yield from _check_required(schemas.field(schema, name), inner, f"{path}.{name}")
 
 
-def _pod(kind: Kind, spec: Json, path: str) -> Causes:
+def _check_pod(kind: Kind, spec: Json, path: str) -> Causes:
     if not spec.get("containers"):
         yield _required(f"{path}.containers")
     if kind is kinds.JOB and spec.get("restartPolicy") not in ("OnFailure", "Never"):
         yield _required(f"{path}.restartPolicy", ': valid values: "OnFailure", "Never"')
     for group in ("volumes", "initContainers|containers"):
         seen = set()
-        for where, name in each(spec, f"{group}.*.name", path):
-            yield from _matched(where, name, _LABEL)
+        for field, name in iter_matches(spec, f"{group}.*.name", path):
+            yield from _check_format(field, name, _LABEL)
             if name in seen:
-                yield Cause("FieldValueDuplicate", f'Duplicate value: "{name}"', where)
+                yield Cause("FieldValueDuplicate", f'Duplicate value: "{name}"', field)
             seen.add(name)
-    volumes = {name for _, name in each(spec, "volumes.*.name")}
-    for where, container in each(spec, "initContainers|containers.*", path):
-        yield from _container(container, where, volumes)
+    volumes = {name for _, name in iter_matches(spec, "volumes.*.name")}
+    for field, container in iter_matches(spec, "initContainers|containers.*", path):
+        yield from _check_container(container, field, volumes)
 
 
-def _container(container: Json, path: str, volumes: set[str]) -> Causes:
+def _check_container(container: Json, path: str, volumes: set[str]) -> Causes:
     if not container.get("image"):
         yield _required(f"{path}.image")
-    for where, name in each(container, "volumeMounts.*.name", path):
+    for field, name in iter_matches(container, "volumeMounts.*.name", path):
         if name not in volumes:
-            yield Cause("FieldValueNotFound", f'Not found: "{name}"', where)
-    for where, port in each(container, "ports.*.containerPort", path):
+            yield Cause("FieldValueNotFound", f'Not found: "{name}"', field)
+    for field, port in iter_matches(container, "ports.*.containerPort", path):
         if not 1 <= port <= 65535:
-            yield _bad(where, port, "must be between 1 and 65535, inclusive")
+            yield _invalid_value(field, port, "must be between 1 and 65535, inclusive")
     for name, request in at(container, "resources.requests", {}).items():
         limit = at(container, "resources.limits", {}).get(name, request)
         if quantities.number(request) > quantities.number(limit):
             text = f"must be less than or equal to {name} limit of {limit}"
-            yield _bad(f"{path}.resources.requests", request, text)
+            yield _invalid_value(f"{path}.resources.requests", request, text)
 
 
-def _data(obj: Json) -> Causes:
+def _check_data(obj: Json) -> Causes:
     size = 0
-    for field, entries in each(obj, "data|binaryData"):
+    for field, entries in iter_matches(obj, "data|binaryData"):
         is_base64 = field == "binaryData" or obj["kind"] == "Secret"
         for name, value in entries.items():
-            yield from _matched(f"{field}[{name}]", name, _DATA_KEY)
+            yield from _check_format(f"{field}[{name}]", name, _DATA_KEY)
             size += len(value.rstrip("=")) * 3 // 4 if is_base64 else len(value.encode())
     if size > _MAX_DATA_BYTES:
         yield _too_long("data", _MAX_DATA_BYTES)
 
 
-def _changes(kind: Kind, live: Json, obj: Json) -> Causes:
+def _check_immutable(kind: Kind, live: Json, obj: Json) -> Causes:
     for path in _IMMUTABLE.get(kind, ()):
         if at(live, path) != at(obj, path):
-            yield _bad(path, at(obj, path), "field is immutable")
+            yield _invalid_value(path, at(obj, path), "field is immutable")
     for path in ("data", "binaryData", "immutable") if live.get("immutable") else ():
         if live.get(path) != obj.get(path):
             yield Cause("FieldValueForbidden", "Forbidden: field is immutable when `immutable` is set", path)
 
 
-def _ask_webhooks(kind: Kind, obj: Json, live: Json | None) -> None:
+def _emulate_webhooks(kind: Kind, obj: Json, live: Json | None) -> None:
     if path := _REVISION_SPECS.get(kind):
         containers = at(obj, f"{path}.containers")
         if not containers or not all(container.get("image") for container in containers):
@@ -177,22 +180,24 @@ def _ask_webhooks(kind: Kind, obj: Json, live: Json | None) -> None:
         raise _denied(kind, "Immutable fields changed: spec.broker")
 
 
-def _denied(kind: Kind, why: str) -> ApiError:
+def _denied(kind: Kind, message: str) -> ApiError:
     webhook = f"validation.webhook.{kind.group}"
-    return bad_request(f'admission webhook "{webhook}" denied the request: validation failed: {why}')
+    return bad_request(f'admission webhook "{webhook}" denied the request: validation failed: {message}')
 
 
-def _matched(field: str, value: str, form: Form) -> Causes:
-    pattern, longest, words = form
-    if len(value) > longest or not re.fullmatch(pattern, value):
-        yield _bad(field, value, f"must be no more than {longest} characters and consist of {words}")
+def _check_format(field: str, value: str, form: Form) -> Causes:
+    pattern, max_length, description = form
+    if len(value) > max_length or not re.fullmatch(pattern, value):
+        yield _invalid_value(
+            field, value, f"must be no more than {max_length} characters and consist of {description}"
+        )
 
 
 def _required(field: str, detail: str = "") -> Cause:
     return Cause("FieldValueRequired", f"Required value{detail}", field)
 
 
-def _bad(field: str, value: Any, detail: str) -> Cause:
+def _invalid_value(field: str, value: Any, detail: str) -> Cause:
     return Cause(
         "FieldValueInvalid", f"Invalid value: {json.dumps(value, ensure_ascii=False)}: {detail}", field
     )

@@ -34,8 +34,8 @@ def _fail(text: str) -> int:
 
 
 def _terminate(number: int, _frame: FrameType | None) -> None:
-    for again in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(again, signal.SIG_IGN)
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(signal_number, signal.SIG_IGN)
     raise Terminated(f"context canceled: {signal.strsignal(number)}")
 
 

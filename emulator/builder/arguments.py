@@ -7,9 +7,9 @@ from typing import NamedTuple
 from emulator.builder.errors import BuildError
 from emulator.durations import go_duration
 
-_WITHOUT_EFFECT = """cache-repo compressed-caching image-download-retry insecure insecure-pull push-retry
+_IGNORED_FLAGS = """cache-repo compressed-caching image-download-retry insecure insecure-pull push-retry
     snapshot-mode use-new-run"""
-"""On one machine without a registry."""
+"""These flags have no effect on one machine without a registry."""
 
 
 class Options(NamedTuple):
@@ -38,17 +38,17 @@ def parse(arguments: Sequence[str]) -> Options:
     parser.add_argument("--build-arg", dest="build_args", action="append", default=[])
     parser.add_argument("--cache", nargs="?", const="true", choices=["true", "false"])
     parser.add_argument("--cache-ttl", dest="cache_ttl_seconds", type=go_duration, default="336h")
-    parser.add_argument(*(f"--{name}" for name in _WITHOUT_EFFECT.split()), dest="ignored", nargs="?")
+    parser.add_argument(*(f"--{name}" for name in _IGNORED_FLAGS.split()), dest="ignored", nargs="?")
     try:
-        given, unknown = parser.parse_known_args(arguments)
+        args, unknown = parser.parse_known_args(arguments)
     except argparse.ArgumentError as error:
         raise BuildError(f"Error: {error}") from None
     if unknown:
         raise BuildError(f"Error: unknown flag: {unknown[0]}")
-    if not given.context or not given.destination:
+    if not args.context or not args.destination:
         raise BuildError("Error: you must provide --context and --destination")
-    given.build_args, given.cache = (
-        dict(one.partition("=")[::2] for one in given.build_args),
-        given.cache == "true",
+    args.build_args, args.cache = (
+        dict(assignment.partition("=")[::2] for assignment in args.build_args),
+        args.cache == "true",
     )
-    return Options(*(getattr(given, name) for name in Options._fields))
+    return Options(*(getattr(args, name) for name in Options._fields))

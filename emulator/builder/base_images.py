@@ -17,7 +17,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from emulator.builder.build import ENVIRONMENT_FILE
-from emulator.builder.run_commands import passed_through
+from emulator.builder.run_commands import passthrough_variables
 from emulator.images import ImageConfig, ImageStore
 
 _SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -94,7 +94,7 @@ def _save_environment(file: Path) -> None:
     staging = file.with_name(f"{file.name}.{os.getpid()}")
     staging.unlink(missing_ok=True)
     with os.fdopen(os.open(staging, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as opened:
-        json.dump(passed_through(os.environ), opened)
+        json.dump(passthrough_variables(os.environ), opened)
     staging.replace(file)
 
 

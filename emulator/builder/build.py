@@ -16,9 +16,9 @@ from emulator.builder.build_steps import Copy, CopyFrom, MakeFolder, Plan, Run, 
 from emulator.builder.cache import Cache
 from emulator.builder.context import open_context
 from emulator.builder.errors import BuildError, StageError
-from emulator.builder.files import difference, inside, merge, snapshot, transfer
-from emulator.builder.run_commands import passed_through, run
-from emulator.builder.virtual_environments import make_movable
+from emulator.builder.files import difference, merge, resolve_inside, snapshot, transfer
+from emulator.builder.run_commands import passthrough_variables, run
+from emulator.builder.virtual_environments import make_relocatable
 from emulator.images import Image, ImageError, ImageStore, Reference
 
 ENVIRONMENT_FILE = "environment.json"
@@ -44,13 +44,13 @@ class Settings(NamedTuple):
         return cls(Path(environ["LOCAL_IMAGE_STORE"]), Path(environ["LOCAL_BUILD_CACHE"]), environ)
 
     def command_environment(self) -> dict[str, str]:
-        """Return the variables that RUN gets beside those of the image."""
+        """Return the variables that RUN gets in addition to those of the image."""
         saved: dict[str, str] = {}
         with contextlib.suppress(FileNotFoundError):
             saved = json.loads((self.cache / ENVIRONMENT_FILE).read_bytes())
         # HOME of this process may be a sandbox's; the saved one has the user's pip.conf.
         home = {"HOME": saved["HOME"]} if "HOME" in saved else {}
-        return {**saved, **passed_through(self.environ), **home}
+        return {**saved, **passthrough_variables(self.environ), **home}
 
 
 def build(options: Options, settings: Settings) -> None:
@@ -58,12 +58,12 @@ def build(options: Options, settings: Settings) -> None:
     store = ImageStore(settings.image_store)
     cache = Cache(settings.cache, ttl_seconds=options.cache_ttl_seconds)
     with tempfile.TemporaryDirectory(prefix="build-", dir=cache.work) as folder:
-        planned = _prepare(options, settings, store, Path(folder))
-        with cache.exclusive("image", planned.key) if options.cache else contextlib.nullcontext():
-            digest = _known_image(planned, store, cache) if options.cache else None
+        build_plan = _prepare(options, settings, store, Path(folder))
+        with cache.exclusive("image", build_plan.key) if options.cache else contextlib.nullcontext():
+            digest = _find_cached_image(build_plan, store, cache) if options.cache else None
             if digest is None:
                 stage = _Stage(
-                    planned, settings.command_environment(), cache if options.cache else None, Path(folder)
+                    build_plan, settings.command_environment(), cache if options.cache else None, Path(folder)
                 )
                 digest = stage.build(store)
         _publish(digest, options, store)
@@ -82,11 +82,13 @@ def _prepare(options: Options, settings: Settings, store: ImageStore, work: Path
     if (context / ".dockerignore").exists():
         _log("The local builder does not apply .dockerignore", "WARN")
     references = base_references(parsed, options.build_args)
-    planned = plan(parsed, [_base_image(store, one) for one in references], context, options.build_args)
+    build_plan = plan(
+        parsed, [_base_image(store, reference) for reference in references], context, options.build_args
+    )
     _log("Built cross stage deps: map[]")
     _log("Executing 0 build triggers")
     _log(f"Building stage '{references[0]}' [idx: '0', base-idx: '-1']")
-    return planned
+    return build_plan
 
 
 def _read_dockerfile(context: Path, path: str) -> str:
@@ -119,17 +121,17 @@ def _base_image(store: ImageStore, reference: str) -> Image:
         ) from error
 
 
-def _known_image(planned: Plan, store: ImageStore, cache: Cache) -> str | None:
+def _find_cached_image(build_plan: Plan, store: ImageStore, cache: Cache) -> str | None:
     """Return the digest of an earlier image with equal inputs, if it still exists."""
     try:
-        digest = store.resolve(cache.result(planned.key) or "").digest
+        digest = store.resolve(cache.result(build_plan.key) or "").digest
     except ImageError:
         return None
-    for step in planned.steps:
+    for step in build_plan.steps:
         if isinstance(step.action, Run):
             _log(f"Using caching version of cmd: {step.instruction}")
     _log("Skipping unpacking as no commands require it.")
-    for step in planned.steps:
+    for step in build_plan.steps:
         _log(str(step.instruction))
     return digest
 
@@ -149,12 +151,12 @@ class _Stage:
     """One stage of a build, run in a folder of its own."""
 
     def __init__(
-        self, planned: Plan, environment: Mapping[str, str], cache: Cache | None, work: Path
+        self, stage_plan: Plan, environment: Mapping[str, str], cache: Cache | None, work: Path
     ) -> None:
-        self._plan = planned
+        self._plan = stage_plan
         self._earlier = [
             _Stage(stage, environment, cache, work / f"stage-{number}")
-            for number, stage in enumerate(planned.earlier)
+            for number, stage in enumerate(stage_plan.earlier)
         ]
         self._cache = cache
         self._environment = environment
@@ -166,12 +168,12 @@ class _Stage:
         """Run the stages and add the image to the store. Return its digest. Raises BuildError."""
         for number, stage in enumerate(self._earlier):
             stage._earlier = self._earlier[:number]
-            stage._carry_out_all()
-        self._carry_out_all()
+            stage._run_steps()
+        self._run_steps()
         self._oldest_layer = min(stage._oldest_layer for stage in (self, *self._earlier))
-        return self._stored(store)
+        return self._store_image(store)
 
-    def _carry_out_all(self) -> None:
+    def _run_steps(self) -> None:
         self._rootfs.mkdir(mode=0o755, parents=True)
         _log("Unpacking rootfs as the image's own files are needed.")
         merge(self._plan.base.rootfs, self._rootfs, share=False)
@@ -179,9 +181,9 @@ class _Stage:
         for step in self._plan.steps:
             runs_left -= isinstance(step.action, Run)
             # A later RUN could write into files in place, so files are shared only after the last one.
-            self._carry_out(step, share=runs_left == 0)
+            self._run_step(step, share=runs_left == 0)
 
-    def _stored(self, store: ImageStore) -> str:
+    def _store_image(self, store: ImageStore) -> str:
         try:
             digest = store.add(self._rootfs, self._plan.config)
         except ImageError as error:
@@ -190,32 +192,32 @@ class _Stage:
             self._cache.add_result(self._plan.key, digest, self._oldest_layer)
         return digest
 
-    def _carry_out(self, step: Step, *, share: bool) -> None:
+    def _run_step(self, step: Step, *, share: bool) -> None:
         _log(str(step.instruction))
         try:
             match step.action:
                 case MakeFolder(path):
                     _log(f"Changed working directory to {path}")
-                    inside(self._rootfs, path).mkdir(parents=True, exist_ok=True)
+                    resolve_inside(self._rootfs, path).mkdir(parents=True, exist_ok=True)
                 case Copy():
                     self._copy(step.action.sources, step.action.target, step.action.mode)
                 case CopyFrom(number, sources, target, mode):
                     rootfs = self._earlier[number]._rootfs
-                    self._copy([inside(rootfs, source) for source in sources], target, mode)
+                    self._copy([resolve_inside(rootfs, source) for source in sources], target, mode)
                 case Run():
                     self._run(step, step.action, share=share)
         except (OSError, ValueError) as error:
             raise StageError(f"failed to execute command: {step.instruction.name}: {error}") from error
 
     def _copy(self, sources: Iterable[Path], path: str, mode: int | None) -> None:
-        target = inside(self._rootfs, path)
+        target = resolve_inside(self._rootfs, path)
         for source in sources:
             if source.is_dir():
                 merge(source, target, share=False)
                 _set_mode(source, target, mode)
                 continue
             is_folder = path.endswith("/") or target.is_dir()
-            file = inside(self._rootfs, f"{path}/{source.name}") if is_folder else target
+            file = resolve_inside(self._rootfs, f"{path}/{source.name}") if is_folder else target
             file.parent.mkdir(parents=True, exist_ok=True)
             transfer(source, file, share=False)
             _set_mode(source, file, mode)
@@ -246,13 +248,13 @@ class _Stage:
         _log(f"Cmd: {action.command[0]}")
         _log(f"Args: [{' '.join(action.command[1:])}]")
         _log(f"Running: [{' '.join(action.command)}]")
-        folder = inside(self._rootfs, action.workdir)
+        folder = resolve_inside(self._rootfs, action.workdir)
         folder.mkdir(parents=True, exist_ok=True)
         temporary = self._work / "tmp"
         temporary.mkdir(exist_ok=True)
         env = {"TMPDIR": str(temporary), "PATH": os.defpath, **self._environment, **action.env}
         run(action.command, cwd=folder, env=env)
-        make_movable(folder)
+        make_relocatable(folder)
 
 
 def _set_mode(source: Path, target: Path, mode: int | None) -> None:

@@ -94,11 +94,11 @@ class _State(NamedTuple):
 
 def base_references(dockerfile: Dockerfile, build_args: Mapping[str, str]) -> list[str]:
     """Return the base image of each FROM. Raises DockerfileError."""
-    known: dict[str, str] = {}
+    variables: dict[str, str] = {}
     for argument in dockerfile.global_args:
         ((name, default),) = argument.pairs
-        known[name] = build_args.get(name, _expand(argument, default, known))
-    return [_expand(stage.base, stage.base.words[0], known) for stage in dockerfile.stages]
+        variables[name] = build_args.get(name, _expand(argument, default, variables))
+    return [_expand(stage.base, stage.base.words[0], variables) for stage in dockerfile.stages]
 
 
 def plan(
@@ -109,11 +109,11 @@ def plan(
     `bases` are the stages' base images, in the order of the stages.
     """
     plans: list[Plan] = []
-    known: dict[str, tuple[int, str]] = {}
+    stage_keys: dict[str, tuple[int, str]] = {}
     for number, (stage, base) in enumerate(zip(dockerfile.stages, bases, strict=True)):
-        plans.append(_plan_stage(stage, base, context, build_args, known))
-        named = dict.fromkeys((str(number), *stage.base.words[1:]), (number, plans[-1].key))
-        known = {**known, **named}
+        plans.append(_plan_stage(stage, base, context, build_args, stage_keys))
+        aliases = dict.fromkeys((str(number), *stage.base.words[1:]), (number, plans[-1].key))
+        stage_keys = {**stage_keys, **aliases}
     *earlier, last = plans
     return last._replace(earlier=tuple(earlier))
 
@@ -129,8 +129,8 @@ def _plan_stage(
     key = _chain(base.digest)
     for instruction in stage.steps:
         state, action = _HANDLERS[instruction.name](state, instruction, context, build_args)
-        ingredients = (*_ingredients(action, state), *sorted(state.args.items()))
-        key = _chain(key, instruction.name, instruction.text, *ingredients)
+        inputs = (*_cache_key_inputs(action, state), *sorted(state.args.items()))
+        key = _chain(key, instruction.name, instruction.text, *inputs)
         steps.append(Step(instruction, action, key))
     return Plan(base, tuple(steps), state.config, key)
 
@@ -202,7 +202,9 @@ def _copy(state: _State, instruction: Instruction, context: Path, _args: Mapping
     mode = int(instruction.flags["chmod"], 8) if "chmod" in instruction.flags else None
     if "from" in instruction.flags:
         stage = _stage_of(instruction, state)
-        return state, CopyFrom(stage, tuple(posixpath.join("/", each) for each in sources), absolute, mode)
+        return state, CopyFrom(
+            stage, tuple(posixpath.join("/", source) for source in sources), absolute, mode
+        )
     return state, Copy(tuple(_source(context, source) for source in sources), absolute, mode)
 
 
@@ -258,7 +260,7 @@ def _expand(instruction: Instruction, word: str, variables: Mapping[str, str]) -
         raise DockerfileError(instruction.line, f"{instruction.name}: {error}") from None
 
 
-def _ingredients(action: Action | None, state: _State) -> list[object]:
+def _cache_key_inputs(action: Action | None, state: _State) -> list[object]:
     if isinstance(action, Copy):
         return [action.target, action.mode, *(content_hash(source) for source in action.sources)]
     if isinstance(action, CopyFrom):

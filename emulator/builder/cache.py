@@ -64,8 +64,8 @@ class Cache:
             document = json.loads((self._layers / key / "layer.json").read_bytes())
         except FileNotFoundError:
             return None
-        found = Layer(self._layers / key / "files", tuple(document["deleted"]), document["created"])
-        return found if self._is_valid(found.created) else None
+        layer = Layer(self._layers / key / "files", tuple(document["deleted"]), document["created"])
+        return layer if self._is_valid(layer.created) else None
 
     def add_layer(self, key: str, rootfs: Path, change: Difference, *, share: bool) -> None:
         """Store a command's changes in `rootfs` as a layer. `share` allows hard links to its files."""

@@ -44,8 +44,8 @@ def _download(location: str, work: Path, environ: Mapping[str, str]) -> Path:
     archive = work / "context.tar.gz"
     try:
         with archive.open("wb") as file:
-            for piece in _bucket(bucket, environ).get(key):
-                file.write(piece)
+            for chunk in _bucket(bucket, environ).get(key):
+                file.write(chunk)
     except (BaseError, OSError) as error:
         # obstore adds the request as a structure over many lines.
         cause = " ".join(str(error).partition("\n\nDebug source")[0].split())

@@ -1,7 +1,7 @@
-"""Parses a Dockerfile into instructions. Pure.
+"""Parses a Dockerfile into instructions.
 
-Supports stages, and the instructions that functions need. All others (ADD, VOLUME, heredocs, wildcards…) are
-refused with name and line, never ignored.
+It supports stages and the instructions that functions need. Everything else (ADD, VOLUME, heredocs,
+wildcards) is rejected with its name and line, never ignored.
 """
 
 import json
@@ -13,10 +13,10 @@ from emulator.builder.dockerfile_variables import split_words
 from emulator.builder.errors import DockerfileError
 
 MAX_BYTES = 1 << 20
-KNOWN = frozenset(
+SUPPORTED = frozenset(
     ("FROM", "ENV", "ARG", "WORKDIR", "COPY", "RUN", "USER", "EXPOSE", "LABEL", "ENTRYPOINT", "CMD")
 )
-_REFUSED = frozenset(("ADD", "HEALTHCHECK", "MAINTAINER", "ONBUILD", "SHELL", "STOPSIGNAL", "VOLUME"))
+_UNSUPPORTED = frozenset(("ADD", "HEALTHCHECK", "MAINTAINER", "ONBUILD", "SHELL", "STOPSIGNAL", "VOLUME"))
 _COPY_FLAGS = frozenset(("chmod", "chown", "from"))
 _DIRECTIVE = re.compile(r"#\s*([A-Za-z]+)\s*=\s*(.*?)\s*")
 _INSTRUCTION = re.compile(r"([A-Za-z]+)(?:\s+(.*))?", re.DOTALL)
@@ -69,17 +69,17 @@ class Dockerfile(NamedTuple):
 def parse(text: str) -> Dockerfile:
     """Parse a Dockerfile. Raises DockerfileError with the line."""
     instructions = [_instruction(line, content) for line, content in _logical_lines(text)]
-    begins = [index for index, found in enumerate(instructions) if found.name == "FROM"]
-    if not begins:
+    stage_starts = [index for index, instruction in enumerate(instructions) if instruction.name == "FROM"]
+    if not stage_starts:
         raise DockerfileError(1, "no FROM instruction: the file has no base image")
-    for early in instructions[: begins[0]]:
+    for early in instructions[: stage_starts[0]]:
         if early.name != "ARG":
             raise DockerfileError(early.line, f"{early.name} before FROM; only ARG may precede FROM")
     stages = [
         Stage(instructions[begin], tuple(instructions[begin + 1 : end]))
-        for begin, end in zip(begins, [*begins[1:], None], strict=True)
+        for begin, end in zip(stage_starts, [*stage_starts[1:], None], strict=True)
     ]
-    return Dockerfile(tuple(instructions[: begins[0]]), tuple(stages))
+    return Dockerfile(tuple(instructions[: stage_starts[0]]), tuple(stages))
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
@@ -117,9 +117,9 @@ def _instruction(line: int, text: str) -> Instruction:
     if match is None:
         raise DockerfileError(line, f"unknown instruction: {text[:64]!r}")
     name, arguments = match[1].upper(), (match[2] or "").strip()
-    if name in _REFUSED:
+    if name in _UNSUPPORTED:
         raise DockerfileError(line, f"{name} is not supported by the local builder")
-    if name not in KNOWN:
+    if name not in SUPPORTED:
         raise DockerfileError(line, f"unknown instruction: {name}")
     if not arguments:
         raise DockerfileError(line, f"{name} requires at least one argument")
@@ -173,17 +173,17 @@ def _arg(line: int, name: str, text: str) -> Instruction:
 def _copy(line: int, name: str, text: str) -> Instruction:
     flags, rest = _flags(line, text)
     words = _json_words(rest)
-    found = list(words) if words is not None else split_words(rest)
-    if len(found) < 2:
+    paths = list(words) if words is not None else split_words(rest)
+    if len(paths) < 2:
         raise DockerfileError(line, "COPY requires at least two arguments: a source and a destination")
-    for word in found[:-1]:
+    for word in paths[:-1]:
         if _WILDCARD.search(word):
             raise DockerfileError(
                 line, f"the wildcard in COPY {word!r} is not supported by the local builder"
             )
-    if len(found) > 2 and not found[-1].endswith(("/", ".")):
+    if len(paths) > 2 and not paths[-1].endswith(("/", ".")):
         raise DockerfileError(line, "COPY of more than one source needs a destination that ends with a /")
-    return Instruction(line, name, text, words=tuple(found), flags=flags)
+    return Instruction(line, name, text, words=tuple(paths), flags=flags)
 
 
 def _flags(line: int, text: str) -> tuple[dict[str, str], str]:

@@ -23,4 +23,4 @@ class StageError(BuildError):
 
 
 class Terminated(BaseException):
-    """SIGTERM or SIGINT arrived. Not an Exception, so that no handler takes it for a failed build."""
+    """SIGTERM or SIGINT arrived. It is not an Exception, so it is not mistaken for a failed build."""

@@ -20,7 +20,7 @@ class Difference(NamedTuple):
     deleted: tuple[str, ...]
 
 
-def inside(root: Path, path: str) -> Path:
+def resolve_inside(root: Path, path: str) -> Path:
     """Return the real path of an absolute path in an image. Raises ValueError if it is outside of `root`.
 
     Existing links are followed, so that an image cannot make its builder write elsewhere.
@@ -49,12 +49,12 @@ def content_hash(path: Path) -> str:
 
 def snapshot(root: Path) -> dict[str, Fingerprint]:
     """Return a fingerprint of everything below `root` by relative path."""
-    found = {}
+    fingerprints = {}
     for entry in _tree(root):
         status = entry.lstat()
         times = () if stat.S_ISDIR(status.st_mode) else (status.st_ino, status.st_size, status.st_mtime_ns)
-        found[str(entry.relative_to(root))] = (status.st_mode, *times)
-    return found
+        fingerprints[str(entry.relative_to(root))] = (status.st_mode, *times)
+    return fingerprints
 
 
 def difference(before: dict[str, Fingerprint], after: dict[str, Fingerprint]) -> Difference:

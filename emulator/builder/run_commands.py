@@ -38,7 +38,7 @@ _PASSED = frozenset(
 _PR_SET_PDEATHSIG = 1
 
 
-def passed_through(environ: Mapping[str, str]) -> dict[str, str]:
+def passthrough_variables(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that a package manager needs to reach its index: settings, proxies, certificates.
 
     HOME is one of them, for pip.conf and pip's cache. RUN gets no other variables of this environment.
@@ -55,7 +55,7 @@ def run(command: Sequence[str], *, cwd: Path, env: Mapping[str, str]) -> None:
 
     All processes of the command's group end with it, in every case.
     """
-    # Signals wait until there is a process to end: their handlers raise.
+    # Block signals until there is a process to kill, because their handlers raise.
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT))
     unblock = functools.partial(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
     try:
@@ -79,13 +79,13 @@ def run(command: Sequence[str], *, cwd: Path, env: Mapping[str, str]) -> None:
         unblock()
         status = process.wait()
     finally:
-        _end_group(process)
+        _kill_group(process)
     if status != 0:
-        how = f"exit status {status}" if status > 0 else f"signal: {signal.strsignal(-status)}".lower()
-        raise StageError(f"failed to execute command: waiting for process to exit: {how}")
+        outcome = f"exit status {status}" if status > 0 else f"signal: {signal.strsignal(-status)}".lower()
+        raise StageError(f"failed to execute command: waiting for process to exit: {outcome}")
 
 
-def _end_group(process: subprocess.Popen[bytes]) -> None:
+def _kill_group(process: subprocess.Popen[bytes]) -> None:
     # macOS raises PermissionError for a group of zombies.
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process.pid, signal.SIGKILL)

@@ -17,7 +17,7 @@ _INTERPRETER = b"""#!/bin/sh
 _FIRST_LINES = re.compile(rb"#![^\n]*/python[^\n]*\n|#!/bin/sh\n'''exec' [^\n]*\n' '''\n")
 
 
-def make_movable(folder: Path) -> None:
+def make_relocatable(folder: Path) -> None:
     """Convert all environments in this folder, which is part of an image."""
     for settings in folder.resolve().glob("*/pyvenv.cfg"):
         environment = settings.parent
@@ -25,27 +25,27 @@ def make_movable(folder: Path) -> None:
             if match := _FIRST_LINES.match(text := command.read_bytes()):
                 command.write_bytes(_INTERPRETER + text[match.end() :])
         for packages in environment.glob("lib/python*/site-packages"):
-            _treat_packages(packages, environment)
+            _relocate_packages(packages, environment)
 
 
-def _treat_packages(packages: Path, environment: Path) -> None:
-    inside = f"{environment.parent}/"
+def _relocate_packages(packages: Path, environment: Path) -> None:
+    prefix = f"{environment.parent}/"
     for file in _files(packages, "*.pth", "*.py"):
         text = file.read_text(errors="surrogateescape")
-        if inside not in text:
+        if prefix not in text:
             continue
         if file.suffix == ".pth":
             lines = text.splitlines()
             text = "\n".join(
-                os.path.relpath(each, packages) if each.startswith(inside) else each for each in lines
+                os.path.relpath(line, packages) if line.startswith(prefix) else line for line in lines
             )
         else:
             start = f"__file__.rpartition('/{environment.name}/')[0] + "
-            text = re.sub(f"(['\"]){re.escape(inside)}", rf"{start}\1/", text)
+            text = re.sub(f"(['\"]){re.escape(prefix)}", rf"{start}\1/", text)
         file.write_text(text, errors="surrogateescape")
 
 
 def _files(folder: Path, *patterns: str) -> Iterator[Path]:
     """Yield the files that match: no links, and no folders, such as the `__pycache__` of Python commands."""
     for pattern in patterns:
-        yield from (each for each in folder.glob(pattern) if each.is_file() and not each.is_symlink())
+        yield from (path for path in folder.glob(pattern) if path.is_file() and not path.is_symlink())

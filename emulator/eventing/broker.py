@@ -22,9 +22,9 @@ DEFAULT_PARALLELISM, _MAX_PARALLELISM = 100, 1000
 
 
 class TriggerQueue:
-    """Messages of one Trigger: first in, first out, some at a time. Runs on one event loop and never blocks.
+    """A Trigger's FIFO queue with limited parallelism. Runs on one event loop and never blocks.
 
-    `deliver` does all that is to be done with a message.
+    `deliver` processes one message completely.
     """
 
     def __init__(self, deliver: Callable[[int, Message, Route], Coroutine[Any, Any, None]]) -> None:
@@ -100,19 +100,25 @@ class BrokerQueues:
         self._delivery = delivery
         self._queues: dict[str, TriggerQueue] = {}
         self._filters: dict[str, Filter | None] = {}
-        self._left: dict[str, list[tuple[int, Message]]] = {}
+        self._recovered: dict[str, list[tuple[int, Message]]] = {}
         for number, name, entry in self._journal.pending():
-            self._left.setdefault(name, []).append((number, Message.from_entry(entry)))
+            self._recovered.setdefault(name, []).append((number, Message.from_entry(entry)))
 
     def publish(self, message: Message) -> None:
         """Accept a message. One without a matching Trigger is dropped. Raises OSError."""
-        names = [name for name, wanted in self._filters.items() if wanted and wanted(message.attributes)]
+        names = [
+            name
+            for name, event_filter in self._filters.items()
+            if event_filter and event_filter(message.attributes)
+        ]
         if names:
             number = self._journal.put(message.to_entry(), names)
             for name in names:
                 self._queues[name].put(number, message)
 
-    def set_trigger(self, name: str, wanted: Filter | None, route: Route | None, parallelism: int) -> None:
+    def set_trigger(
+        self, name: str, event_filter: Filter | None, route: Route | None, parallelism: int
+    ) -> None:
         """Add or change a Trigger.
 
         Without a filter it gets no new messages. Without a route its messages wait.
@@ -120,9 +126,9 @@ class BrokerQueues:
         queue = self._queues.get(name)
         if queue is None:
             queue = self._queues[name] = TriggerQueue(partial(self._deliver, name))
-            for number, message in self._left.pop(name, ()):
+            for number, message in self._recovered.pop(name, ()):
                 queue.put(number, message)
-        self._filters[name] = wanted
+        self._filters[name] = event_filter
         queue.configure(route, parallelism)
 
     def remove_trigger(self, name: str) -> None:

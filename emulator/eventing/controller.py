@@ -9,10 +9,10 @@ from emulator.apiserver.store import Store
 from emulator.eventing.broker import BrokerQueues
 from emulator.eventing.ping_sources import Ping
 from emulator.eventing.statuses import Lookup, view_broker, view_source, view_trigger
-from emulator.objects import Json, Key, at, is_going, key
+from emulator.objects import Json, Key, at, is_terminating, key
 from emulator.tasks import Tasks
 
-Place = tuple[Kind, str, str]
+ObjectId = tuple[Kind, str, str]
 """Kind, namespace and name."""
 
 
@@ -36,15 +36,15 @@ class EventingController:
         self._open_queues = open_queues
         self._schedule = schedule
         self._tasks = Tasks()
-        self._used: dict[Place, set[Place]] = {}
-        """What each object's status was made from, be it there or not."""
+        self._dependencies: dict[ObjectId, set[ObjectId]] = {}
+        """The objects that each status was derived from, including missing ones."""
         self.brokers: dict[Key, BrokerQueues] = {}
 
     def start(self) -> None:
         """Handle all existing objects, then follow changes."""
         for kind in (BROKER, TRIGGER, PINGSOURCE, KSERVICE, SERVICE):
             self._tasks.follow(self._store.watch(kind), partial(self._handle, kind))
-        # At once: an event that came between a Broker and its Triggers would be for nobody.
+        # Reconcile synchronously. An event that arrived between a Broker and its Triggers would be dropped.
         for kind in (BROKER, TRIGGER):
             for obj in self._store.list(kind):
                 self._reconcile((kind, *key(obj)))
@@ -54,17 +54,19 @@ class EventingController:
         await self._tasks.stop()
 
     def _handle(self, kind: Kind, event: Event) -> None:
-        place = (kind, *key(event.object))
-        if event.type == "DELETED" or is_going(event.object):
-            self._forget(place, event.object)
+        object_id = (kind, *key(event.object))
+        if event.type == "DELETED" or is_terminating(event.object):
+            self._forget(object_id, event.object)
         elif kind in (BROKER, TRIGGER, PINGSOURCE):
-            self._reconcile(place)
-        for user in [user for user, used in self._used.items() if place in used]:
-            self._reconcile(user)
+            self._reconcile(object_id)
+        for dependent in [
+            dependent for dependent, dependencies in self._dependencies.items() if object_id in dependencies
+        ]:
+            self._reconcile(dependent)
 
-    def _forget(self, place: Place, obj: Json) -> None:
-        kind, namespace, name = place
-        self._used.pop(place, None)
+    def _forget(self, object_id: ObjectId, obj: Json) -> None:
+        kind, namespace, name = object_id
+        self._dependencies.pop(object_id, None)
         if kind is BROKER and (queues := self.brokers.pop((namespace, name), None)):
             queues.remove()
         elif kind is TRIGGER and (queues := self.brokers.get((namespace, at(obj, "spec.broker")))):
@@ -72,30 +74,32 @@ class EventingController:
         elif kind is PINGSOURCE:
             self._schedule((namespace, name), None)
 
-    def _reconcile(self, place: Place) -> None:
-        kind, namespace, name = place
-        if (obj := self._store.find(*place)) is None or is_going(obj):
+    def _reconcile(self, object_id: ObjectId) -> None:
+        kind, namespace, name = object_id
+        if (obj := self._store.find(*object_id)) is None or is_terminating(obj):
             return  # that change has an event of its own
-        find = self._lookup(place)
+        find = self._lookup(object_id)
         if kind is BROKER:
             if (namespace, name) not in self.brokers:
                 self.brokers[namespace, name] = self._open_queues((namespace, name))
             status = view_broker(find, obj, self._url_of((namespace, name)))
         elif kind is TRIGGER:
-            status, wanted, route, parallelism = view_trigger(find, obj)
+            status, event_filter, route, parallelism = view_trigger(find, obj)
             if queues := self.brokers.get((namespace, at(obj, "spec.broker"))):
-                queues.set_trigger(name, wanted, route, parallelism)
+                queues.set_trigger(name, event_filter, route, parallelism)
         else:
             status, ping = view_source(find, obj)
             self._schedule((namespace, name), ping)
-        self._store.update_status(*place, status | {"observedGeneration": obj["metadata"].get("generation")})
+        self._store.update_status(
+            *object_id, status | {"observedGeneration": obj["metadata"].get("generation")}
+        )
 
-    def _lookup(self, user: Place) -> Lookup:
-        """Return what finds objects, and has the user reconciled again whenever one of them changes."""
-        used = self._used[user] = set()
+    def _lookup(self, dependent: ObjectId) -> Lookup:
+        """Return a lookup function that records each object as a dependency of `dependent`."""
+        dependencies = self._dependencies[dependent] = set()
 
         def find(kind: Kind, namespace: str, name: str) -> Json | None:
-            used.add((kind, namespace, name))
+            dependencies.add((kind, namespace, name))
             return self._store.find(kind, namespace, name)
 
         return find

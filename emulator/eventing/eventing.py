@@ -42,8 +42,10 @@ class Eventing(HttpServer):
         delivery = Delivery(self._sender, dead_letters.add)
         self._controller = EventingController(
             store,
-            url_of=lambda at: f"{self.url}/{at[0]}/{at[1]}",
-            open_queues=lambda at: BrokerQueues(data_dir / "journal" / at[0] / f"{at[1]}.jsonl", delivery),
+            url_of=lambda broker_key: f"{self.url}/{broker_key[0]}/{broker_key[1]}",
+            open_queues=lambda broker_key: BrokerQueues(
+                data_dir / "journal" / broker_key[0] / f"{broker_key[1]}.jsonl", delivery
+            ),
             schedule=self._schedules.set,
         )
         super().__init__(Ingress(self._controller.brokers, dead_letters, max_body_bytes).handle, port)
@@ -55,7 +57,7 @@ class Eventing(HttpServer):
         self._schedules.start()
 
     async def stop(self) -> None:
-        """Refuse new events, end deliveries gracefully, and close everything."""
+        """Reject new events, finish deliveries gracefully, and close everything."""
         await self._schedules.stop()
         await self._controller.stop()
         brokers = self._controller.brokers.values()

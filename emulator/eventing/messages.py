@@ -1,7 +1,7 @@
-"""Events inside a broker, and their way from and to HTTP. Pure.
+"""Events inside a broker, and their conversion from and to HTTP.
 
-The `cloudevents` package checks attributes and writes binary mode. It does not read here, since it would
-change what a broker has to pass on as it is: it parses data, and cuts times to microseconds.
+The `cloudevents` package validates attributes and writes binary mode. It is not used for parsing, because it
+would change what a broker must forward unchanged: it parses data and truncates times to microseconds.
 """
 
 import base64
@@ -26,7 +26,7 @@ from emulator.objects import Json
 TTL = "knativebrokerttl"
 """The extension in which Knative's brokers count hops. Subscribers never see it."""
 MAX_HOPS = 255
-_PASSED = ("traceparent", "tracestate", "x-request-id")
+_FORWARDED_HEADERS = ("traceparent", "tracestate", "x-request-id")
 _MAX_BATCH = 1000
 _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d):(?:[0-5]\d|60)(?:\.\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
 
@@ -35,8 +35,8 @@ class InvalidEventError(ValueError):
     """The message is not a valid CloudEvent. The text tells the sender which field is missing or wrong."""
 
 
-class _AsSent(CloudEvent):
-    """An event with the attributes that it came with. The package's own class makes up missing ones."""
+class _VerbatimEvent(CloudEvent):
+    """An event with exactly the attributes that it arrived with. The base class fills in missing ones."""
 
     def __init__(self, attributes: Json, data: Any = None) -> None:
         self._attributes, self._data = attributes, data
@@ -47,14 +47,16 @@ class Message:
     """An event, its remaining hops, and the HTTP headers that are passed on, with names in lower case."""
 
     attributes: Mapping[str, str]
-    """With extensions, as the texts that filters compare."""
+    """Attributes and extensions, as the strings that filters compare."""
     data: bytes | None = None
     hops: int = MAX_HOPS
     headers: Mapping[str, str] = field(default_factory=dict)
 
     def to_http(self) -> http.HTTPMessage:
         """Return the event in binary mode."""
-        return http.to_binary(_AsSent({"specversion": "1.0", **self.attributes}, self.data), JSONFormat())
+        return http.to_binary(
+            _VerbatimEvent({"specversion": "1.0", **self.attributes}, self.data), JSONFormat()
+        )
 
     def to_document(self) -> Json:
         """Return the event in the JSON event format. Data that is no JSON is in base64."""
@@ -75,7 +77,7 @@ class Message:
         """Return the message of a journal's entry."""
         return cls(**entry | {"data": None if entry["data"] is None else base64.b64decode(entry["data"])})
 
-    def answered_by(self, reply: "Message") -> "Message":
+    def with_reply(self, reply: "Message") -> "Message":
         """Return a subscriber's reply with this message's headers, and one hop less."""
         return replace(reply, hops=self.hops - 1, headers=self.headers)
 
@@ -98,11 +100,11 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
         )
     try:
         if mode not in (STRUCTURED, BATCH):
-            return [_received(_binary(headers), body or None, headers)]
+            return [_to_message(_binary(headers), body or None, headers)]
         documents = json.loads(body) if mode == BATCH else [json.loads(body)]
         if not isinstance(documents, list) or len(documents) > _MAX_BATCH:
             raise ValueError(f"a batch must be an array of at most {_MAX_BATCH} events")
-        return [_received(*_structured(document), headers) for document in documents]
+        return [_to_message(*_structured(document), headers) for document in documents]
     except CloudEventValidationError as error:
         problems = "; ".join(str(reasons[0]) for reasons in error.errors.values())
         raise InvalidEventError(f"invalid CloudEvent: {problems}") from None
@@ -113,12 +115,14 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
 def _binary(headers: Mapping[str, str]) -> dict[str, str]:
     """Return the attributes of binary mode. The HTTP binding allows their values in quotes."""
     attributes = {
-        name.removeprefix(PREFIX): _text(name.removeprefix(PREFIX), unquote(value.strip().strip('"')))
+        name.removeprefix(PREFIX): _attribute_string(
+            name.removeprefix(PREFIX), unquote(value.strip().strip('"'))
+        )
         for name, value in headers.items()
         if name.startswith(PREFIX)
     }
     if "content-type" in headers:
-        attributes["datacontenttype"] = _text("datacontenttype", headers["content-type"])
+        attributes["datacontenttype"] = _attribute_string("datacontenttype", headers["content-type"])
     return attributes
 
 
@@ -127,7 +131,9 @@ def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
     if not isinstance(document, dict):
         raise ValueError("a structured event must be a JSON object")
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
-    attributes = {name: _text(name, value) for name, value in document.items() if value is not None}
+    attributes = {
+        name: _attribute_string(name, value) for name, value in document.items() if value is not None
+    }
     if data is None:
         return attributes, None if encoded is None else base64.b64decode(encoded, validate=True)
     if encoded is not None:
@@ -137,16 +143,22 @@ def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
     return attributes, json.dumps(data, separators=(",", ":")).encode()
 
 
-def _received(given: dict[str, str], data: bytes | None, headers: Mapping[str, str]) -> Message:
+def _to_message(raw_attributes: dict[str, str], data: bytes | None, headers: Mapping[str, str]) -> Message:
     """Return the message of a valid event, whose hop count is reduced by one."""
-    _AsSent._validate_attribute(given | ({"time": _minute(given["time"])} if "time" in given else {}))
-    attributes = {name: value for name, value in given.items() if name != "specversion"}
-    passed = {
-        name: value for name, value in headers.items() if name in _PASSED or name.startswith("knative-")
+    _VerbatimEvent._validate_attribute(
+        raw_attributes | ({"time": _minute(raw_attributes["time"])} if "time" in raw_attributes else {})
+    )
+    attributes = {name: value for name, value in raw_attributes.items() if name != "specversion"}
+    forwarded = {
+        name: value
+        for name, value in headers.items()
+        if name in _FORWARDED_HEADERS or name.startswith("knative-")
     }
     ttl = attributes.pop(TTL, None)
     hops = MAX_HOPS if ttl is None else min(int(ttl) if ttl.isdecimal() else 0, MAX_HOPS) - 1
-    return Message(attributes, data, hops, {name: value for name, value in passed.items() if value.isascii()})
+    return Message(
+        attributes, data, hops, {name: value for name, value in forwarded.items() if value.isascii()}
+    )
 
 
 def _minute(time: str) -> datetime.datetime:
@@ -157,9 +169,9 @@ def _minute(time: str) -> datetime.datetime:
     raise ValueError(f"time is {time[:64]!r}; expected RFC 3339, such as 2024-01-31T12:00:00Z")
 
 
-def _text(name: str, value: Any) -> str:
+def _attribute_string(name: str, value: Any) -> str:
     # Undecodable bytes of a header have become surrogates, which cannot be sent on.
-    if isinstance(value, str) and not any(category(sign) in ("Cc", "Cs") for sign in value):
+    if isinstance(value, str) and not any(category(char) in ("Cc", "Cs") for char in value):
         return value
     if isinstance(value, int):
         return json.dumps(value)

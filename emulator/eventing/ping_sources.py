@@ -29,7 +29,7 @@ class Clock:
         """Return the current time in UTC."""
         return datetime.datetime.now(datetime.UTC)
 
-    async def reach(self, moment: datetime.datetime) -> None:
+    async def sleep_until(self, moment: datetime.datetime) -> None:
         """Wait until a time. May return a little early."""
         await asyncio.sleep((moment - self.now()).total_seconds())
 
@@ -44,11 +44,11 @@ class Ping:
     content_type: str = ""
     extensions: Mapping[str, str] = field(default_factory=dict)
 
-    def event(self, at: Key, moment: datetime.datetime) -> Message:
+    def event(self, source_key: Key, moment: datetime.datetime) -> Message:
         """Return the event for a scheduled time."""
         attributes = {
             "id": str(uuid.uuid4()),
-            "source": f"/apis/v1/namespaces/{at[0]}/pingsources/{at[1]}",
+            "source": f"/apis/v1/namespaces/{source_key[0]}/pingsources/{source_key[1]}",
             "type": TYPE,
             "time": moment.isoformat().replace("+00:00", "Z"),
             **({"datacontenttype": self.content_type} if self.content_type else {}),
@@ -67,15 +67,15 @@ class Schedules:
         self._changed = asyncio.Event()
         self._tasks = Tasks()
 
-    def set(self, at: Key, ping: Ping | None) -> None:
-        """Add, change or (with None) remove a PingSource. Missed times are not made up for."""
-        if self._pings.get(at) == ping:
+    def set(self, source_key: Key, ping: Ping | None) -> None:
+        """Add, change or (with None) remove a PingSource. Missed times are skipped."""
+        if self._pings.get(source_key) == ping:
             return
-        self._pings.pop(at, None)
-        self._next.pop(at, None)
+        self._pings.pop(source_key, None)
+        self._next.pop(source_key, None)
         if ping is not None:
-            self._pings[at] = ping
-            self._plan(at, self._clock.now())
+            self._pings[source_key] = ping
+            self._schedule_next(source_key, self._clock.now())
         self._changed.set()
 
     def start(self) -> None:
@@ -86,38 +86,40 @@ class Schedules:
         """Stop sending events."""
         await self._tasks.stop()
 
-    def _plan(self, at: Key, after: datetime.datetime) -> None:
-        moment = self._pings[at].cron.next_after(after)
+    def _schedule_next(self, source_key: Key, after: datetime.datetime) -> None:
+        moment = self._pings[source_key].cron.next_after(after)
         if moment is None:
-            self._next.pop(at, None)
+            self._next.pop(source_key, None)
         else:
-            self._next[at] = moment
+            self._next[source_key] = moment
 
     async def _run(self) -> None:
         while True:
             self._changed.clear()
             await self._wait(min(self._next.values(), default=None))
             now = self._clock.now()
-            for at in [at for at, moment in self._next.items() if moment <= now]:
-                self._tasks.spawn(self._deliver(at, self._pings[at], self._next[at]))
-                self._plan(at, now)
+            for source_key in [source_key for source_key, moment in self._next.items() if moment <= now]:
+                self._tasks.spawn(self._deliver(source_key, self._pings[source_key], self._next[source_key]))
+                self._schedule_next(source_key, now)
 
     async def _wait(self, moment: datetime.datetime | None) -> None:
         """Wait until `moment`, or until the schedules change."""
         waits: list[asyncio.Future[Any]] = [asyncio.ensure_future(self._changed.wait())]
         if moment is not None:
-            waits.append(asyncio.ensure_future(self._clock.reach(moment)))
+            waits.append(asyncio.ensure_future(self._clock.sleep_until(moment)))
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
             for task in waits:
                 task.cancel()
 
-    async def _deliver(self, at: Key, ping: Ping, moment: datetime.datetime) -> None:
-        event = ping.event(at, moment)
+    async def _deliver(self, source_key: Key, ping: Ping, moment: datetime.datetime) -> None:
+        event = ping.event(source_key, moment)
         for attempt in range(_RETRIES + 1):
-            answer = await self._sender.send(ping.url, event, _TIMEOUT_SECONDS)
-            if answer.is_success:
+            response = await self._sender.send(ping.url, event, _TIMEOUT_SECONDS)
+            if response.is_success:
                 return
             await asyncio.sleep(_FIRST_WAIT_SECONDS * 2**attempt)
-        _log.error("dropped the event of PingSource %s/%s: status %d from %s", *at, answer.status, ping.url)
+        _log.error(
+            "dropped the event of PingSource %s/%s: status %d from %s", *source_key, response.status, ping.url
+        )

@@ -48,7 +48,7 @@ class Policy:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A receiver's response. `status` is -1 if there was none; `body` is then the reason."""
 
     status: int
@@ -62,7 +62,7 @@ class Answer:
         return 200 <= self.status < 300
 
     @property
-    def is_worth_a_retry(self) -> bool:
+    def is_retryable(self) -> bool:
         """Whether the request may succeed if it is repeated."""
         return self.status == -1 or self.status >= 500 or self.status in _RETRIED
 

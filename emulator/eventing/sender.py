@@ -11,11 +11,11 @@ from aiohttp.resolver import ThreadedResolver
 
 from emulator.addresses import INGRESS_HOST
 from emulator.eventing.messages import Message
-from emulator.eventing.retries import Answer
+from emulator.eventing.retries import Response
 from emulator.http_server import read_at_most
 
 _IDLE_SECONDS = 60.0
-_IN_PIECES_FROM_BYTES = 1 << 18
+_CHUNKED_MIN_BYTES = 1 << 18
 
 
 class Sender:
@@ -35,37 +35,37 @@ class Sender:
             skip_auto_headers=("Content-Type", "Accept-Encoding"),
         )
 
-    async def send(self, url: str, message: Message, timeout_seconds: float) -> Answer:
+    async def send(self, url: str, message: Message, timeout_seconds: float) -> Response:
         """Post the event and return the response, with status -1 if there is none.
 
         Never raises for errors of the receiver.
         """
-        sent = message.to_http()
+        request = message.to_http()
         try:
             async with asyncio.timeout(timeout_seconds):
                 return await self._post(
-                    url, {**message.headers, **sent.headers, "Prefer": "reply"}, sent.body
+                    url, {**message.headers, **request.headers, "Prefer": "reply"}, request.body
                 )
         except TimeoutError:
-            return Answer(-1, {}, f"no response within {timeout_seconds:g} s".encode())
+            return Response(-1, {}, f"no response within {timeout_seconds:g} s".encode())
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            return Answer(-1, {}, f"dispatch error: {error or type(error).__name__}".encode())
+            return Response(-1, {}, f"dispatch error: {error or type(error).__name__}".encode())
 
     async def close(self) -> None:
         """Close all connections."""
         await self._session.close()
 
-    async def _post(self, url: str, headers: Mapping[str, str], body: bytes) -> Answer:
+    async def _post(self, url: str, headers: Mapping[str, str], body: bytes) -> Response:
         # aiohttp writes bytes at once, which blocks the loop if there are many. A file is written in chunks.
-        data = body if len(body) < _IN_PIECES_FROM_BYTES else io.BytesIO(body)
+        data = body if len(body) < _CHUNKED_MIN_BYTES else io.BytesIO(body)
         async with self._session.post(url, data=data, headers=headers, allow_redirects=False) as response:
             content = await read_at_most(response.content, self._max_reply_bytes)
-            answered = {name.lower(): value for name, value in response.headers.items()}
+            response_headers = {name.lower(): value for name, value in response.headers.items()}
             if content is None:
-                return Answer(
-                    502, answered, f"the reply is larger than {self._max_reply_bytes} bytes".encode()
+                return Response(
+                    502, response_headers, f"the reply is larger than {self._max_reply_bytes} bytes".encode()
                 )
-            return Answer(response.status, answered, content)
+            return Response(response.status, response_headers, content)
 
 
 class _LocalhostResolver(AbstractResolver):
@@ -73,13 +73,13 @@ class _LocalhostResolver(AbstractResolver):
 
     def __init__(self, ingress_port: Callable[[], int]) -> None:
         self._ingress_port = ingress_port
-        self._others = ThreadedResolver()
+        self._fallback = ThreadedResolver()
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
         if host != "localhost" and not host.endswith(".localhost"):
-            return await self._others.resolve(host, port, family)
+            return await self._fallback.resolve(host, port, family)
         return [
             ResolveResult(
                 hostname=host,
@@ -92,4 +92,4 @@ class _LocalhostResolver(AbstractResolver):
         ]
 
     async def close(self) -> None:
-        await self._others.close()
+        await self._fallback.close()

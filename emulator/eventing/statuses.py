@@ -46,14 +46,14 @@ def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
     broker, broker_ready = _broker(find, namespace, spec.get("broker", ""))
     subscriber, subscriber_resolved = _subscriber(find, spec.get("subscriber") or {}, namespace)
     inherited = (broker or {}).get("spec", {}).get("delivery") or {}
-    own = spec.get("delivery") or {}
-    chosen = own if own.get("deadLetterSink") else inherited
-    sink, sink_resolved = _dead_letter_sink(find, chosen, namespace)
-    wanted, route, subscribed = None, None, Condition("SubscriptionReady", "True")
+    trigger_delivery = spec.get("delivery") or {}
+    effective = trigger_delivery if trigger_delivery.get("deadLetterSink") else inherited
+    sink, sink_resolved = _dead_letter_sink(find, effective, namespace)
+    event_filter, route, subscribed = None, None, Condition("SubscriptionReady", "True")
     parallelism = DEFAULT_PARALLELISM
     try:
-        wanted = compile_filter(spec)
-        policy = compile_policy(own, inherited)
+        event_filter = compile_filter(spec)
+        policy = compile_policy(trigger_delivery, inherited)
         parallelism = parallelism_of(trigger)
         route = Route(subscriber, sink, policy) if subscriber else None
     except InvalidFilter as error:
@@ -67,7 +67,9 @@ def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
         "subscriberUri": subscriber,
         "deadLetterSinkUri": sink,
     }
-    return TriggerView(status, wanted if broker and subscribed.status == "True" else None, route, parallelism)
+    return TriggerView(
+        status, event_filter if broker and subscribed.status == "True" else None, route, parallelism
+    )
 
 
 def compile_filter(spec: Json) -> Filter:
@@ -76,9 +78,9 @@ def compile_filter(spec: Json) -> Filter:
     As in Knative, `spec.filters` replaces `spec.filter`, in whose attributes an empty value means any value.
     """
     if spec.get("filters"):
-        return all_of([parse_filter(each) for each in spec["filters"]])
-    wanted = ((spec.get("filter") or {}).get("attributes") or {}).items()
-    return lambda event: all(event.get(name) and value in ("", event[name]) for name, value in wanted)
+        return all_of([parse_filter(entry) for entry in spec["filters"]])
+    attributes = ((spec.get("filter") or {}).get("attributes") or {}).items()
+    return lambda event: all(event.get(name) and value in ("", event[name]) for name, value in attributes)
 
 
 def view_source(find: Lookup, source: Json) -> tuple[Json, Ping | None]:
@@ -161,11 +163,11 @@ def _address(find: Lookup, kind: Kind, namespace: str, name: str) -> str:
     if kind is SERVICE and find(KSERVICE, namespace, name):
         # Knative creates a core Service of the same name for each of its Services.
         kind = KSERVICE
-    if (found := find(kind, namespace, name)) is None:
+    if (target := find(kind, namespace, name)) is None:
         raise UnresolvedError(f"failed to get object {namespace}/{name}: {not_found(kind, name)}")
     if kind is SERVICE:
-        return _service_address(found, namespace, name)
-    if not (url := at(found, "status.address.url")):
+        return _service_address(target, namespace, name)
+    if not (url := at(target, "status.address.url")):
         raise UnresolvedError(f"address not set for {kind.kind} {namespace}/{name}")
     return str(url)
 

@@ -1,9 +1,9 @@
-"""Undelivered events of a broker, in a file of JSON lines.
+"""A broker's undelivered events, in a file of JSON lines.
 
-    {"put": 7, "queues": ["t1", "t2"], "message": {…}}    accepted for these triggers
-    {"ack": 7, "queue": "t1"}                             delivered, dead-lettered or given up there
+  {"put": 7, "queues": ["t1", "t2"], "message": {…}}    accepted for these Triggers
+  {"ack": 7, "queue": "t1"}                             delivered, dead-lettered or dropped
 
-An event is acknowledged after its line was written. Unlike with RabbitMQ's quorum queues, a power failure may
+An event is acknowledged after its line is written. Unlike with RabbitMQ's quorum queues, a power failure may
 lose events.
 """
 

@@ -1,9 +1,11 @@
-"""Runs a program within limits: `confinement.py [--offline] FOLDER... -- PROGRAM ARGUMENT...`.
+"""Runs a program in a sandbox: `confinement.py [--offline] FOLDER... -- PROGRAM ARGUMENT...`.
 
-It may write below these folders only, which stands in for a read-only root file system. Linux' Landlock needs
-no rights for that, where mounts do. The error is EACCES instead of EROFS. `--offline` stands in for network
-policies that open nothing: the program may listen, but seccomp lets it connect to nobody. A namespace would
-leave Unix sockets open, and Ubuntu refuses it to users. Systems without Landlock run the program as it is.
+The program may write only under these folders, which emulates a read-only root file system. Unlike mounts,
+Linux's Landlock needs no privileges for that. The error is EACCES instead of EROFS.
+
+`--offline` emulates network policies that allow nothing: the program may listen, but seccomp blocks its
+connections. A network namespace would leave Unix sockets open, and Ubuntu denies it to unprivileged users.
+Systems without Landlock run the program unrestricted.
 """
 
 import contextlib
@@ -23,70 +25,70 @@ _REFER = 2
 _BENEATH = 1
 _NO_NEW_PRIVILEGES = 38
 _WRITING = 1 << 1 | sum(1 << bit for bit in range(4, 14))
-"""Rights to open files for writing, and to make, rename and remove files of all kinds."""
+"""Permissions to open files for writing, and to create, rename and remove files of all kinds."""
 _TRUNCATING, _TRUNCATE = 1 << 14, 3
-"""The right to cut a file off by its name, and the first version that has it."""
+"""The permission to truncate a file by name, and the first version that has it."""
 
 _PROCESSORS = {"x86_64": (0xC000003E, 41, 42, 44, 46, 307), "aarch64": (0xC00000B7, 198, 203, 206, 211, 269)}
 """The id for seccomp, and the numbers of socket, connect, sendto, sendmsg and sendmmsg."""
 _IO_URING, _OTHER_CALLS = 425, 0x40000000
 _SECCOMP, _FILTER = 22, 2
 _LOAD, _AND, _IF_EQUAL, _IF_ANY, _RETURN = 0x20, 0x54, 0x15, 0x45, 0x06
-_ALLOWED, _REFUSED = 0x7FFF0000, 0x00050000
+_ALLOWED, _DENIED = 0x7FFF0000, 0x00050000
 _NETLINK, _STREAM, _FAST_OPEN = 16, 1, 0x20000000
 
 
-def _call(*arguments: Any) -> int:
+def _syscall(*arguments: Any) -> int:
     return int(ctypes.CDLL(None).syscall(*arguments))
 
 
 def _version() -> int:
-    return _call(_CREATE_RULESET, None, ctypes.c_size_t(0), _SUPPORTED)
+    return _syscall(_CREATE_RULESET, None, ctypes.c_size_t(0), _SUPPORTED)
 
 
 def is_supported() -> bool:
-    """Return whether this system can refuse writing."""
+    """Return whether this system can restrict writing."""
     return sys.platform == "linux" and _version() >= _REFER
 
 
 def restrict(folders: Sequence[str]) -> None:
-    """Refuse this process all writing but below these folders."""
+    """Deny this process all writes except under these folders."""
     writing = _WRITING | (_TRUNCATING if _version() >= _TRUNCATE else 0)
-    rights = struct.pack("=Q", writing)
-    rules = _call(_CREATE_RULESET, rights, ctypes.c_size_t(len(rights)), 0)
+    access = struct.pack("=Q", writing)
+    rules = _syscall(_CREATE_RULESET, access, ctypes.c_size_t(len(access)), 0)
     for folder in folders:
         with contextlib.suppress(FileNotFoundError):
-            place = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-            _call(_ADD_RULE, rules, _BENEATH, struct.pack("=Qi", writing, place), 0)
+            descriptor = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+            _syscall(_ADD_RULE, rules, _BENEATH, struct.pack("=Qi", writing, descriptor), 0)
     ctypes.CDLL(None).prctl(_NO_NEW_PRIVILEGES, 1, 0, 0, 0)
-    _call(_RESTRICT_SELF, rules, 0)
+    _syscall(_RESTRICT_SELF, rules, 0)
 
 
-def cut_off() -> None:
-    """Refuse this process all connections, and all sockets that send without one. After `restrict`."""
+def block_network() -> None:
+    """Deny this process all connections and connectionless sockets. Call it after `restrict`."""
     processor, socket, connect, sendto, sendmsg, sendmmsg = _PROCESSORS[os.uname().machine]
 
     def step(code: int, value: int, then: int = 0, otherwise: int = 0) -> bytes:
         return struct.pack("=HBBI", code, then, otherwise, value)
 
-    def at(call: int, *steps: bytes) -> list[bytes]:
+    def on_syscall(call: int, *steps: bytes) -> list[bytes]:
         return [step(_IF_EQUAL, call, 0, len(steps)), *steps]
 
     def argument(number: int) -> bytes:
         return step(_LOAD, 16 + 8 * number)
 
-    allowed, refused = step(_RETURN, _ALLOWED), step(_RETURN, _REFUSED | errno.ECONNREFUSED)
-    unless_opening = step(_IF_ANY, _FAST_OPEN, 0, 1), refused, allowed
-    streams_only = argument(1), step(_AND, 0xF), step(_IF_EQUAL, _STREAM, 1), refused, allowed
+    allowed, denied = step(_RETURN, _ALLOWED), step(_RETURN, _DENIED | errno.ECONNREFUSED)
+    unless_opening = step(_IF_ANY, _FAST_OPEN, 0, 1), denied, allowed
+    streams_only = argument(1), step(_AND, 0xF), step(_IF_EQUAL, _STREAM, 1), denied, allowed
     steps = [
-        *(step(_LOAD, 4), step(_IF_EQUAL, processor, 1), refused),
-        *(step(_LOAD, 0), step(_IF_ANY, _OTHER_CALLS, 0, 1), refused),
-        *at(connect, refused),
-        *at(_IO_URING, step(_RETURN, _REFUSED | errno.ENOSYS)),
-        *at(socket, argument(0), step(_IF_EQUAL, _NETLINK, len(streams_only) - 1), *streams_only),
-        *at(sendto, argument(3), *unless_opening),
-        *at(sendmsg, argument(2), *unless_opening),
-        *at(sendmmsg, argument(3), *unless_opening),
+        *(step(_LOAD, 4), step(_IF_EQUAL, processor, 1), denied),
+        *(step(_LOAD, 0), step(_IF_ANY, _OTHER_CALLS, 0, 1), denied),
+        *on_syscall(connect, denied),
+        *on_syscall(_IO_URING, step(_RETURN, _DENIED | errno.ENOSYS)),
+        *on_syscall(socket, argument(0), step(_IF_EQUAL, _NETLINK, len(streams_only) - 1), *streams_only),
+        *on_syscall(sendto, argument(3), *unless_opening),
+        *on_syscall(sendmsg, argument(2), *unless_opening),
+        *on_syscall(sendmmsg, argument(3), *unless_opening),
         allowed,
     ]
     program = ctypes.create_string_buffer(b"".join(steps))
@@ -98,5 +100,5 @@ if __name__ == "__main__":
     if is_supported():
         restrict([folder for folder in sys.argv[1:end] if folder != "--offline"])
         if "--offline" in sys.argv[1:end] and os.uname().machine in _PROCESSORS:
-            cut_off()
+            block_network()
     os.execv(sys.argv[end + 1], sys.argv[end + 1 :])  # noqa: S606

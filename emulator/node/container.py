@@ -9,7 +9,7 @@ from pathlib import Path
 from emulator import log_files
 from emulator.images import ImageError
 from emulator.node import closed_connections, probes, resource_limits
-from emulator.node.container_command import Blueprint, Sandbox, draw
+from emulator.node.container_command import Blueprint, Sandbox, create_blueprint
 from emulator.node.environment_variables import ConfigError
 from emulator.node.pod_status import ContainerState, waiting
 from emulator.node.processes import ContainerProcess, LaunchError
@@ -53,28 +53,28 @@ class Container:
     async def run(self) -> None:
         """Start the container, and restart it as the restart policy says. Returns after the last end."""
         self._ended.clear()
-        first, longest = self._sandbox.host.options.backoff_seconds
+        initial_delay, max_delay = self._sandbox.host.options.backoff_seconds
         delay = 0.0
         try:
             while (blueprint := await self._prepare()) is not None:
-                begun = asyncio.get_running_loop().time()
+                started_at = asyncio.get_running_loop().time()
                 await self._run_once(blueprint)
-                if asyncio.get_running_loop().time() > begun + _HEALTHY_SECONDS:
+                if asyncio.get_running_loop().time() > started_at + _HEALTHY_SECONDS:
                     delay = 0.0
-                if self._stopping.is_set() or not self._restarts():
+                if self._stopping.is_set() or not self._should_restart():
                     return
                 await self._back_off(delay)
-                delay = min(max(first, delay * 2), longest)
+                delay = min(max(initial_delay, delay * 2), max_delay)
                 if not self._stopping.is_set():
                     self.state.restarts += 1
         finally:
             self._ended.set()
 
     async def stop(self, grace_seconds: float) -> None:
-        """Stop the container for good: SIGTERM, and after the grace period SIGKILL to all its processes."""
+        """Stop the container permanently: SIGTERM, then SIGKILL to all its processes after the grace period."""
         self._stopping.set()
         if self._process is not None:
-            self._event("Killing", f"Stopping container {self.name}")
+            self._record_event("Killing", f"Stopping container {self.name}")
             self._process.terminate()
         await pause(grace_seconds, self._ended)
         if self._process is not None:
@@ -82,7 +82,7 @@ class Container:
         await self._ended.wait()
 
     def kill(self) -> None:
-        """Kill the container for good, at once."""
+        """Kill the container permanently and immediately."""
         self._stopping.set()
         if self._process is not None:
             self._process.kill()
@@ -91,28 +91,30 @@ class Container:
 
     async def _prepare(self) -> Blueprint | None:
         """Return the blueprint once its dependencies exist, or None if the container is to stop."""
-        delay, longest = self._sandbox.host.options.backoff_seconds
+        delay, max_delay = self._sandbox.host.options.backoff_seconds
         while not self._stopping.is_set():
             try:
-                return draw(self.spec, self._sandbox)
+                return create_blueprint(self.spec, self._sandbox)
             except ImageError as error:
-                await self._image_missing(error, delay)
-                delay = min(delay * 2, longest)
+                await self._handle_missing_image(error, delay)
+                delay = min(delay * 2, max_delay)
             except ConfigError as error:
-                self._set(waiting("CreateContainerConfigError", str(error)))
-                self._event("Failed", f"Error: {error}", warning=True)
+                self._set_state(waiting("CreateContainerConfigError", str(error)))
+                self._record_event("Failed", f"Error: {error}", warning=True)
                 await pause(self._sandbox.host.options.retry_seconds, self._stopping)
         return None
 
-    async def _image_missing(self, error: ImageError, delay: float) -> None:
+    async def _handle_missing_image(self, error: ImageError, delay: float) -> None:
         image = self.spec["image"]
         text = f'failed to pull image "{image}": {error}'
-        self._set(waiting("ErrImagePull", text))
-        self._event("Failed", f'Failed to pull image "{image}": {error}', warning=True)
+        self._set_state(waiting("ErrImagePull", text))
+        self._record_event("Failed", f'Failed to pull image "{image}": {error}', warning=True)
         await pause(min(delay, self._sandbox.host.options.retry_seconds), self._stopping)
         if not self._stopping.is_set():
-            self._set(waiting("ImagePullBackOff", f'Back-off pulling image "{image}": ErrImagePull: {text}'))
-            self._event("BackOff", f'Back-off pulling image "{image}"')
+            self._set_state(
+                waiting("ImagePullBackOff", f'Back-off pulling image "{image}": ErrImagePull: {text}')
+            )
+            self._record_event("BackOff", f'Back-off pulling image "{image}"')
             await pause(delay, self._stopping)
 
     async def _run_once(self, blueprint: Blueprint) -> None:
@@ -122,15 +124,15 @@ class Container:
         try:
             process = await self._sandbox.host.launcher.launch(blueprint.command, self.log())
         except LaunchError as error:
-            self._event("Failed", f"Error: failed to start container: {error}", warning=True)
+            self._record_event("Failed", f"Error: failed to start container: {error}", warning=True)
             self._finish(_START_ERROR, "StartError", str(error), started)
             return
         self._process = process
         process.renice(resource_limits.niceness(self._sandbox.pod))
         self.state.container_id = f"process://{process.pid}"
-        self._set({"running": {"startedAt": started}})
-        self._event("Pulled", f'Container image "{self.spec["image"]}" already present on machine')
-        self._event("Started", f"Started container {self.name}")
+        self._set_state({"running": {"startedAt": started}})
+        self._record_event("Pulled", f'Container image "{self.spec["image"]}" already present on machine')
+        self._record_event("Started", f"Started container {self.name}")
         if self._stopping.is_set():
             process.terminate()
         code = await self._watch(process, blueprint)
@@ -144,7 +146,7 @@ class Container:
             guards.append(
                 asyncio.create_task(resource_limits.watch_memory(process.pid, limit, self._kill_for_memory))
             )
-        if closed_connections.may_have(self._sandbox.pod):
+        if closed_connections.should_check(self._sandbox.pod):
             env = blueprint.command.env
             guards.append(asyncio.create_task(closed_connections.warn(process.pid, env, self.log())))
         try:
@@ -162,7 +164,7 @@ class Container:
         self.state.ready = self.state.started = False
         end = {"exitCode": code, "reason": reason, "message": message or None}
         times = {"startedAt": started, "finishedAt": timestamp()}
-        self._set({"terminated": end | times | {"containerID": self.state.container_id}})
+        self._set_state({"terminated": end | times | {"containerID": self.state.container_id}})
 
     def _reason(self, code: int) -> str:
         if self._out_of_memory:
@@ -174,15 +176,15 @@ class Container:
         if not content and code != 0 and self.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":
             lines = log_files.tail(self.log(), _FALLBACK_BYTES).splitlines(keepends=True)
             content = b"".join(lines[-_FALLBACK_LINES:])
-        return self._sandbox.host.images.inside(content).decode(errors="replace")
+        return self._sandbox.host.images.to_container_paths(content).decode(errors="replace")
 
     def _kill_for_memory(self) -> None:
         self._out_of_memory = True
-        self._event("OOMKilling", f"Container {self.name} exceeded its memory limit", warning=True)
+        self._record_event("OOMKilling", f"Container {self.name} exceeded its memory limit", warning=True)
         if self._process is not None:
             self._process.kill()
 
-    def _restarts(self) -> bool:
+    def _should_restart(self) -> bool:
         return self._policy == "Always" or (self._policy == "OnFailure" and self.state.exit_code != 0)
 
     async def _back_off(self, delay: float) -> None:
@@ -192,10 +194,10 @@ class Container:
             metadata = self._sandbox.pod["metadata"]
             pod = f"{metadata['name']}_{metadata['namespace']}({metadata['uid']})"
             text = f"back-off {delay:g}s restarting failed container={self.name} pod={pod}"
-            self._event(
+            self._record_event(
                 "BackOff", f"Back-off restarting failed container {self.name} in pod {pod}", warning=True
             )
-            self._set(waiting("CrashLoopBackOff", text))
+            self._set_state(waiting("CrashLoopBackOff", text))
             await pause(delay, self._stopping)
 
     # Probes
@@ -209,9 +211,9 @@ class Container:
 
     async def _execute(self, argv: list[str]) -> int:
         assert self._blueprint is not None
-        own = self._blueprint.command
+        command = self._blueprint.command
         try:
-            process = await self._sandbox.host.launcher.launch(replace(own, argv=argv))
+            process = await self._sandbox.host.launcher.launch(replace(command, argv=argv))
         except LaunchError:
             return 126
         return await process.wait()
@@ -229,23 +231,25 @@ class Container:
 
     def on_unhealthy(self, probe: str, text: str) -> None:
         """Record a failed probe."""
-        self._event("Unhealthy", f"{probe} probe failed: {text}", warning=True)
+        self._record_event("Unhealthy", f"{probe} probe failed: {text}", warning=True)
 
     def on_dead(self, probe: str) -> None:
         """Kill the process. The restart policy decides on a restart."""
         process = self._process
         if process is None:
             return
-        self._event("Killing", f"Container {self.name} failed {probe.lower()} probe, will be restarted")
+        self._record_event(
+            "Killing", f"Container {self.name} failed {probe.lower()} probe, will be restarted"
+        )
         process.terminate()
         grace = self._sandbox.pod["spec"].get("terminationGracePeriodSeconds", 30)
         asyncio.get_running_loop().call_later(grace, process.kill)
 
     # Reporting
 
-    def _set(self, state: Json) -> None:
+    def _set_state(self, state: Json) -> None:
         self.state.state = state
         self._changed()
 
-    def _event(self, reason: str, message: str, *, warning: bool = False) -> None:
+    def _record_event(self, reason: str, message: str, *, warning: bool = False) -> None:
         self._sandbox.host.recorder.record(self._sandbox.pod, reason, message, warning=warning)

@@ -55,13 +55,13 @@ class Blueprint:
     termination_log: Path
 
 
-def draw(container: Json, sandbox: Sandbox) -> Blueprint:
+def create_blueprint(container: Json, sandbox: Sandbox) -> Blueprint:
     """Return the command of a container, and create its folders. Raises ImageError or ConfigError."""
     image = sandbox.host.images.resolve(container["image"])
     folder = sandbox.container_folder(container["name"])
-    for own in ("home", "tmp"):  # what a container writes outside of volumes ends with it
-        shutil.rmtree(folder / own, ignore_errors=True)
-        (folder / own).mkdir(parents=True)
+    for subfolder in ("home", "tmp"):  # files written outside of volumes do not survive a restart
+        shutil.rmtree(folder / subfolder, ignore_errors=True)
+        (folder / subfolder).mkdir(parents=True)
     termination_log = folder / "termination-log"
     termination_log.write_bytes(b"")
     message_path = container.get("terminationMessagePath") or _TERMINATION_LOG
@@ -76,13 +76,13 @@ def draw(container: Json, sandbox: Sandbox) -> Blueprint:
         env=env,
         cwd=cwd if cwd is not None and cwd.is_dir() else folder / "home",
         writable=sandbox.folder if is_read_only else None,
-        is_isolated=_is_on_trial(container, sandbox.pod),
+        is_isolated=_is_isolated(container, sandbox.pod),
     )
     return Blueprint(command=command, image=image, termination_log=termination_log)
 
 
-def _is_on_trial(container: Json, pod: Json) -> bool:
-    """Whether a cluster's policies would cut a container off. A trial's caller has to reach the others."""
+def _is_isolated(container: Json, pod: Json) -> bool:
+    """Whether a cluster's policies would isolate a container. A replay test's caller needs the others."""
     return bool(label(pod, "app.kubernetes.io/component") == "trial" and container["name"] != "caller")
 
 
@@ -98,8 +98,8 @@ def _arguments(container: Json, image: Image, paths: PathMap) -> list[str]:
     args = [paths.translate(part) for part in container.get("args") or ()]
     if container.get("command"):
         return [*(paths.translate(part) for part in container["command"]), *args]
-    own = [paths.translate_image(part) for part in image.config.cmd]
-    return [*(paths.translate_image(part) for part in image.config.entrypoint), *(args or own)]
+    default_args = [paths.translate_image(part) for part in image.config.cmd]
+    return [*(paths.translate_image(part) for part in image.config.entrypoint), *(args or default_args)]
 
 
 def _environment(
@@ -119,17 +119,17 @@ def _environment(
         "KUBERNETES_API_URL": host.api_url,
         "LANG": "C.UTF-8",
     }
-    own = {name: paths.translate_image(value) for name, value in image.config.env.items()}
-    if "PATH" in own:
-        own["PATH"] += f":{search_path}"
-    env |= own | {name: paths.translate(value) for name, value in spec.items()}
-    return env | _listening(env, ip, sandbox.address.ports)
+    image_env = {name: paths.translate_image(value) for name, value in image.config.env.items()}
+    if "PATH" in image_env:
+        image_env["PATH"] += f":{search_path}"
+    env |= image_env | {name: paths.translate(value) for name, value in spec.items()}
+    return env | _listen_variables(env, ip, sandbox.address.ports)
 
 
-def _listening(env: Mapping[str, str], ip: str, ports: Mapping[int, int]) -> dict[str, str]:
+def _listen_variables(env: Mapping[str, str], ip: str, ports: Mapping[int, int]) -> dict[str, str]:
     """Return HOST, the pod's address unless the spec names another one, and PORT where it is mapped."""
     result = {"HOST": ip if env.get("HOST", "") in _WILDCARDS else env["HOST"]}
-    wanted = env.get("PORT") or next((str(port) for port in ports), "")
-    if wanted.isdigit() and int(wanted) in ports:
-        result["PORT"] = str(ports[int(wanted)])
+    requested = env.get("PORT") or next((str(port) for port in ports), "")
+    if requested.isdigit() and int(requested) in ports:
+        result["PORT"] = str(ports[int(requested)])
     return result

@@ -83,8 +83,10 @@ def content(kind: Kind, name: str, lookup: Lookup, *, optional: bool | None) -> 
 def _from_object(source: Json, lookup: Lookup) -> Iterable[tuple[str, str]]:
     kind = CONFIGMAP if "configMapRef" in source else SECRET
     reference = source.get("configMapRef") or source.get("secretRef") or {}
-    found = content(kind, reference["name"], lookup, optional=reference.get("optional"))
-    return [(source.get("prefix", "") + name, data.decode(errors="replace")) for name, data in found.items()]
+    entries = content(kind, reference["name"], lookup, optional=reference.get("optional"))
+    return [
+        (source.get("prefix", "") + name, data.decode(errors="replace")) for name, data in entries.items()
+    ]
 
 
 def _value(entry: Json, pod: Json, lookup: Lookup) -> str | None:
@@ -101,10 +103,10 @@ def _value(entry: Json, pod: Json, lookup: Lookup) -> str | None:
 
 
 def _key(kind: Kind, reference: Json, lookup: Lookup, namespace: str) -> str | None:
-    found = content(kind, reference["name"], lookup, optional=reference.get("optional"))
-    if reference["key"] not in found:
+    entries = content(kind, reference["name"], lookup, optional=reference.get("optional"))
+    if reference["key"] not in entries:
         if reference.get("optional"):
             return None
-        where = f"{kind.kind} {namespace}/{reference['name']}"
-        raise ConfigError(f"couldn't find key {reference['key']} in {where}")
-    return found[reference["key"]].decode(errors="replace")
+        source = f"{kind.kind} {namespace}/{reference['name']}"
+        raise ConfigError(f"couldn't find key {reference['key']} in {source}")
+    return entries[reference["key"]].decode(errors="replace")

@@ -20,13 +20,13 @@ class NodeOptions:
     max_concurrent_jobs: int = field(default_factory=lambda: os.cpu_count() or 1)
     """Pods of Jobs that run at the same time; further ones stay Pending."""
     backoff_seconds: tuple[float, float] = (1.0, 60.0)
-    """First and longest wait before a container is started, or an image looked for, again.
+    """The initial and maximum delay before a container restart or an image lookup is retried.
 
-    These are the kubelet's with the feature gate ReduceDefaultCrashLoopBackOffDecay; without it they are 10
-    and 300 seconds.
+    These are the kubelet's values with the feature gate ReduceDefaultCrashLoopBackOffDecay. Without it they
+    are 10 and 300 seconds.
     """
     retry_seconds: float = 1.0
-    """Wait before a missing ConfigMap or Secret is looked for again; the kubelet takes up to a minute."""
+    """The delay before a missing ConfigMap or Secret is checked again. The kubelet takes up to a minute."""
     stop_grace_seconds: float = 5.0
     """Maximum grace period of containers when the platform stops, in seconds."""
     own_addresses: bool | None = None

@@ -12,9 +12,18 @@ from emulator.apiserver.errors import ApiError
 from emulator.apiserver.etcd import Event
 from emulator.apiserver.kinds import JOB, POD
 from emulator.apiserver.store import Store
-from emulator.node.job_rules import Gone, Plan, plan
+from emulator.node.job_rules import DeletedPods, Plan, plan
 from emulator.node.kubernetes_events import Recorder
-from emulator.objects import Json, condition, controller_of, is_going, is_true, key, now, owner_reference
+from emulator.objects import (
+    Json,
+    condition,
+    controller_of,
+    is_terminating,
+    is_true,
+    key,
+    now,
+    owner_reference,
+)
 from emulator.tasks import Tasks
 
 _RETRY_SECONDS = 1.0
@@ -23,7 +32,7 @@ _RETRY_SECONDS = 1.0
 class _Job:
     """The controller's state of one Job. `gone` are the pods that ended with an earlier platform."""
 
-    def __init__(self, gone: Gone) -> None:
+    def __init__(self, gone: DeletedPods) -> None:
         self.pods: dict[str, Json] = {}
         self.gone = gone
         self.dismissed: set[str] = set()
@@ -38,7 +47,7 @@ class _Job:
             return
         self.pods.pop(uid, None)
         if uid not in self.dismissed:
-            self.gone = self.gone.adding(event.object)
+            self.gone = self.gone.with_pod(event.object)
 
     def cancel_timer(self) -> None:
         if self.timer is not None:
@@ -49,7 +58,7 @@ class _Job:
 class JobController:
     """Controls all Jobs of the store between `start` and `stop`.
 
-    `backoff_seconds` are the first and the longest wait before a failed pod is replaced.
+    `backoff_seconds` are the initial and maximum delay before a failed pod is replaced.
     """
 
     def __init__(self, store: Store, *, backoff_seconds: tuple[float, float] = (10.0, 600.0)) -> None:
@@ -80,7 +89,7 @@ class JobController:
     def _on_pod(self, event: Event) -> None:
         owner = controller_of(event.object)
         if owner.get("kind") == JOB.kind:
-            self._jobs.setdefault(owner["uid"], _Job(Gone())).observe(event)
+            self._jobs.setdefault(owner["uid"], _Job(DeletedPods())).observe(event)
             self._reconcile(event.object["metadata"]["namespace"], owner["name"], owner["uid"])
 
     def _forget(self, uid: str) -> None:
@@ -93,45 +102,45 @@ class JobController:
         if job is None or job["metadata"]["uid"] != uid:
             self._forget(uid)
             return
-        if is_going(job):
+        if is_terminating(job):
             return
-        entry = self._jobs.setdefault(uid, _Job(Gone.counted(job)))
-        decided = plan(
+        entry = self._jobs.setdefault(uid, _Job(DeletedPods.from_status(job)))
+        job_plan = plan(
             job, list(entry.pods.values()), entry.gone, now(), backoff_seconds=self._backoff_seconds
         )
         try:
-            self._carry_out(job, entry, decided)
+            self._apply_plan(job, entry, job_plan)
         except ApiError as error:
             self._recorder.record(job, "FailedCreate", f"Error creating: {error}", warning=True)
-            self._wake(job, entry, now() + datetime.timedelta(seconds=_RETRY_SECONDS))
+            self._schedule_reconcile(job, entry, now() + datetime.timedelta(seconds=_RETRY_SECONDS))
 
-    def _carry_out(self, job: Json, entry: _Job, decided: Plan) -> None:
+    def _apply_plan(self, job: Json, entry: _Job, job_plan: Plan) -> None:
         namespace, name = key(job)
-        self._wake(job, entry, decided.wake_at)
-        if decided.remove:
+        self._schedule_reconcile(job, entry, job_plan.wake_at)
+        if job_plan.remove:
             self._store.delete(JOB, namespace, name, uid=job["metadata"]["uid"])
             return
-        for pod in decided.delete:
-            if not decided.deleted_count_as_failed:
+        for pod in job_plan.delete:
+            if not job_plan.deleted_count_as_failed:
                 entry.dismissed.add(pod["metadata"]["uid"])
             with contextlib.suppress(ApiError):
                 self._store.delete(POD, namespace, pod["metadata"]["name"], uid=pod["metadata"]["uid"])
                 self._recorder.record(job, "SuccessfulDelete", f"Deleted pod: {pod['metadata']['name']}")
-        for _ in range(decided.create):
+        for _ in range(job_plan.create):
             pod = self._store.create(POD, pod_of(job))
             # Recorded here as well as by the watch, so that the next plan does not create the pod again.
             entry.pods[pod["metadata"]["uid"]] = pod
             self._recorder.record(job, "SuccessfulCreate", f"Created pod: {pod['metadata']['name']}")
-        self._announce(job, self._store.update_status(JOB, namespace, name, decided.status))
+        self._record_outcome(job, self._store.update_status(JOB, namespace, name, job_plan.status))
 
-    def _announce(self, before: Json, after: Json) -> None:
+    def _record_outcome(self, before: Json, after: Json) -> None:
         if is_true(after, "Complete") and not is_true(before, "Complete"):
             self._recorder.record(after, "Completed", "Job completed")
         if is_true(after, "Failed") and not is_true(before, "Failed"):
             entry = condition(after, "Failed")
             self._recorder.record(after, entry["reason"], entry["message"], warning=True)
 
-    def _wake(self, job: Json, entry: _Job, moment: datetime.datetime | None) -> None:
+    def _schedule_reconcile(self, job: Json, entry: _Job, moment: datetime.datetime | None) -> None:
         entry.cancel_timer()
         if moment is not None:
             delay = max(0.0, (moment - now()).total_seconds())
@@ -142,6 +151,6 @@ class JobController:
 def pod_of(job: Json) -> Json:
     """Return a new pod made from the Job's template."""
     (namespace, name), template = key(job), job["spec"]["template"]
-    own = {"generateName": f"{name}-", "namespace": namespace, "ownerReferences": [owner_reference(job)]}
-    given = {part: template["metadata"].get(part) for part in ("labels", "annotations")}
-    return {"metadata": own | given, "spec": template["spec"]}
+    identity = {"generateName": f"{name}-", "namespace": namespace, "ownerReferences": [owner_reference(job)]}
+    inherited = {part: template["metadata"].get(part) for part in ("labels", "annotations")}
+    return {"metadata": identity | inherited, "spec": template["spec"]}

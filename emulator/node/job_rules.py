@@ -9,27 +9,27 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from emulator.node.pod_status import is_ready
-from emulator.objects import Json, at, condition, is_going, is_true, timestamp, with_transitions
+from emulator.objects import Json, at, condition, is_terminating, is_true, timestamp, with_transitions
 
 
 @dataclass(frozen=True)
-class Gone:
+class DeletedPods:
     """Counts of a Job's deleted pods: succeeded and failed."""
 
     succeeded: int = 0
     failed: int = 0
     last_failure: datetime | None = None
     failures: tuple[Json, ...] = ()
-    """The failed pods themselves, but for those of an earlier platform."""
+    """The failed pods, except those of an earlier platform process."""
 
     @classmethod
-    def counted(cls, job: Json) -> "Gone":
-        """Return the tally of a Job without pods: what its status has counted."""
+    def from_status(cls, job: Json) -> "DeletedPods":
+        """Return the counts in the status of a Job that has no pods."""
         status = job.get("status", {})
         return cls(succeeded=status.get("succeeded", 0), failed=status.get("failed", 0))
 
-    def adding(self, pod: Json) -> "Gone":
-        """Return the tally with one more pod."""
+    def with_pod(self, pod: Json) -> "DeletedPods":
+        """Return the counts with one more pod."""
         if at(pod, "status.phase") == "Succeeded":
             return replace(self, succeeded=self.succeeded + 1)
         ended = _ended_at(pod)
@@ -74,7 +74,7 @@ class _Facts:
     failed: int
     last_failure: datetime | None
     fatal: str
-    """The failure after which no pod is to follow, by the Job's policy; empty: none."""
+    """The failure that ends the Job according to its podFailurePolicy. Empty: none."""
     start: datetime
     now: datetime
 
@@ -82,12 +82,12 @@ class _Facts:
 def plan(
     job: Json,
     pods: Sequence[Json],
-    gone: Gone,
+    gone: DeletedPods,
     now: datetime,
     *,
     backoff_seconds: tuple[float, float],
 ) -> Plan:
-    """Plan one Job. `backoff_seconds` are the first and the longest wait before a failed pod is replaced."""
+    """Plan one Job. `backoff_seconds` are the initial and maximum delay before a pod is replaced."""
     if is_true(job, "Complete") or is_true(job, "Failed"):
         return _plan_finished(job, now)
     facts = _facts(job, pods, gone, now)
@@ -97,10 +97,10 @@ def plan(
     return _plan_ending(facts, outcome) if outcome else _plan_running(facts, backoff_seconds)
 
 
-def _facts(job: Json, pods: Sequence[Json], gone: Gone, now: datetime) -> _Facts:
+def _facts(job: Json, pods: Sequence[Json], gone: DeletedPods, now: datetime) -> _Facts:
     phases = [at(pod, "status.phase") for pod in pods]
     running = [pod for pod, phase in zip(pods, phases, strict=True) if phase not in ("Succeeded", "Failed")]
-    active = tuple(pod for pod in running if not is_going(pod))
+    active = tuple(pod for pod in running if not is_terminating(pod))
     failures = [_ended_at(pod) for pod, phase in zip(pods, phases, strict=True) if phase == "Failed"]
     if gone.last_failure:
         failures.append(gone.last_failure)
@@ -113,30 +113,36 @@ def _facts(job: Json, pods: Sequence[Json], gone: Gone, now: datetime) -> _Facts
         succeeded=phases.count("Succeeded") + gone.succeeded,
         failed=phases.count("Failed") + gone.failed,
         last_failure=max(failures, default=None),
-        fatal=next(filter(None, (_fatal(job, pod) for pod in (*pods, *gone.failures))), ""),
+        fatal=next(filter(None, (_fatal_failure(job, pod) for pod in (*pods, *gone.failures))), ""),
         start=datetime.fromisoformat(start) if start else now.replace(microsecond=0),
         now=now,
     )
 
 
-def _fatal(job: Json, pod: Json) -> str:
+def _fatal_failure(job: Json, pod: Json) -> str:
     """Return a pod's failure if the first rule of the Job's podFailurePolicy that fits it ends the Job."""
     rules = (job["spec"].get("podFailurePolicy") or {}).get("rules") or ()
     if not rules or at(pod, "status.phase") != "Failed":
         return ""
-    conditions = {(each["type"], each["status"]) for each in pod["status"].get("conditions") or ()}
+    conditions = {(entry["type"], entry["status"]) for entry in pod["status"].get("conditions") or ()}
     statuses = pod["status"].get("containerStatuses") or ()
-    codes = {each["name"]: each["state"].get("terminated", {}).get("exitCode") or 0 for each in statuses}
+    codes = {entry["name"]: entry["state"].get("terminated", {}).get("exitCode") or 0 for entry in statuses}
     for index, rule in enumerate(rules):
-        wanted = {(each["type"], each.get("status", "True")) for each in rule.get("onPodConditions") or ()}
-        found = _exit(rule["onExitCodes"], codes) if "onExitCodes" in rule else ""
-        if found or wanted & conditions:
-            where = f"pod {pod['metadata']['name']} matches FailJob rule at index {index}"
-            return f"{found or 'A condition'} of {where}" if rule["action"] == "FailJob" else ""
+        rule_conditions = {
+            (entry["type"], entry.get("status", "True")) for entry in rule.get("onPodConditions") or ()
+        }
+        exit_failure = _match_exit_code(rule["onExitCodes"], codes) if "onExitCodes" in rule else ""
+        if exit_failure or rule_conditions & conditions:
+            rule_description = f"pod {pod['metadata']['name']} matches FailJob rule at index {index}"
+            return (
+                f"{exit_failure or 'A condition'} of {rule_description}"
+                if rule["action"] == "FailJob"
+                else ""
+            )
     return ""
 
 
-def _exit(rule: Json, codes: dict[str, int]) -> str:
+def _match_exit_code(rule: Json, codes: dict[str, int]) -> str:
     for name, code in codes.items():
         if (
             code
@@ -198,14 +204,14 @@ def _deadline(facts: _Facts) -> datetime | None:
 def _plan_running(facts: _Facts, backoff_seconds: tuple[float, float]) -> Plan:
     spec = facts.job["spec"]
     completions = _completions(facts.job)
-    open_ones = 1_000_000 if completions is None else completions - facts.succeeded
+    remaining = 1_000_000 if completions is None else completions - facts.succeeded
     if completions is None and facts.succeeded:
-        open_ones = len(facts.active)
-    wanted = max(0, min(spec.get("parallelism", 1), open_ones) - len(facts.active))
+        remaining = len(facts.active)
+    missing = max(0, min(spec.get("parallelism", 1), remaining) - len(facts.active))
     ready_at = _replace_at(facts, backoff_seconds)
-    held = ready_at is not None and facts.now < ready_at
-    times = [time for time in (_deadline(facts), ready_at if held else None) if time is not None]
-    create = 0 if held else wanted
+    backing_off = ready_at is not None and facts.now < ready_at
+    times = [time for time in (_deadline(facts), ready_at if backing_off else None) if time is not None]
+    create = 0 if backing_off else missing
     status = _status(facts, active=len(facts.active) + create)
     return Plan(status=status, create=create, wake_at=min(times, default=None))
 
@@ -213,14 +219,14 @@ def _plan_running(facts: _Facts, backoff_seconds: tuple[float, float]) -> Plan:
 def _replace_at(facts: _Facts, backoff_seconds: tuple[float, float]) -> datetime | None:
     if facts.last_failure is None or not facts.failed:
         return None
-    first, longest = backoff_seconds
-    return facts.last_failure + timedelta(seconds=min(first * 2 ** (facts.failed - 1), longest))
+    initial, maximum = backoff_seconds
+    return facts.last_failure + timedelta(seconds=min(initial * 2 ** (facts.failed - 1), maximum))
 
 
 def _plan_ending(facts: _Facts, outcome: _Outcome) -> Plan:
     entries = [(outcome.target, outcome.reason, outcome.message)]
-    left = len(facts.active) + facts.terminating
-    if not left:
+    remaining = len(facts.active) + facts.terminating
+    if not remaining:
         entries.append((outcome.final, outcome.reason, outcome.message))
     moment = timestamp(facts.now)
     conditions = [
@@ -228,14 +234,14 @@ def _plan_ending(facts: _Facts, outcome: _Outcome) -> Plan:
         for type, reason, message in entries
     ]
     status = _status(facts, active=0, conditions=conditions)
-    status["terminating"] = left
-    if not left and outcome.final == "Complete":
+    status["terminating"] = remaining
+    if not remaining and outcome.final == "Complete":
         status["completionTime"] = moment
     return Plan(
         status=status,
         delete=facts.active,
         deleted_count_as_failed=outcome.final == "Failed",
-        wake_at=None if left else _expiry(facts.job, facts.now),
+        wake_at=None if remaining else _expiry(facts.job, facts.now),
     )
 
 

@@ -36,10 +36,10 @@ class Recorder:
 
     def _event(self, obj: Json) -> Json:
         (namespace, name), moment = key(obj), timestamp()
-        about = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "uid": obj["metadata"]["uid"]}
+        involved = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "uid": obj["metadata"]["uid"]}
         return {
             "metadata": {"name": f"{name[:230]}.{uuid.uuid4().hex[:16]}", "namespace": namespace},
-            "involvedObject": about | {"namespace": namespace, "name": name},
+            "involvedObject": involved | {"namespace": namespace, "name": name},
             "count": 1,
             "firstTimestamp": moment,
             "lastTimestamp": moment,

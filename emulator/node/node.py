@@ -33,7 +33,7 @@ from emulator.log_files import shorten
 from emulator.node.environment_variables import NODE_NAME
 from emulator.node.host import Host, NodeOptions
 from emulator.node.pod import PodWorker
-from emulator.objects import is_going, key
+from emulator.objects import is_terminating, key
 from emulator.tasks import Tasks
 
 _SHORTEN_SECONDS = 10.0
@@ -78,10 +78,10 @@ class Node:
     def logs(
         self, namespace: str, pod: str, container: str, follow: bool = False, previous: bool = False
     ) -> AsyncIterator[bytes]:
-        """Return a container's log, piece by piece. Raises ApiError.
+        """Return a container's log in chunks. Raises ApiError.
 
-        With `follow` it goes on until that start of the container has ended; `previous` is the start before
-        the latest.
+        With `follow` it continues until that start of the container has ended. `previous` selects the start
+        before the latest.
         """
         for worker in reversed(self._pods.values()):
             if key(worker.pod) == (namespace, pod):
@@ -104,7 +104,7 @@ class Node:
         pod, uid = event.object, event.object["metadata"]["uid"]
         if worker := self._pods.get(uid):
             worker.pod = pod
-            if (event.type == "DELETED" or is_going(pod)) and uid not in self._ending:
+            if (event.type == "DELETED" or is_terminating(pod)) and uid not in self._ending:
                 self._ending.add(uid)
                 self._tasks.spawn(self._remove(uid))
         elif event.type != "DELETED":

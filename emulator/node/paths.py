@@ -29,7 +29,7 @@ class PathMap:
         """Return a text of the pod spec with every known path replaced; all else stays as it is."""
         if "/" not in text:
             return text
-        return _PATH.sub(lambda match: _like(match[0], self.locate(match[0])), text)
+        return _PATH.sub(lambda match: _keep_trailing_slash(match[0], self.locate(match[0])), text)
 
     def translate_image(self, text: str) -> str:
         """Return a text of the image's configuration with every known path replaced.
@@ -46,9 +46,13 @@ class PathMap:
 
     def _locate_image(self, path: str) -> str:
         is_mount = any(path == mount for mount, _ in self._mounts)
-        if not is_mount and (inside := self._in_image(path)) is not None:
-            return _like(path, inside)
-        return path if not is_mount and os.path.exists(path) else _like(path, self._in_volume(path))
+        if not is_mount and (image_path := self._in_image(path)) is not None:
+            return _keep_trailing_slash(path, image_path)
+        return (
+            path
+            if not is_mount and os.path.exists(path)
+            else _keep_trailing_slash(path, self._in_volume(path))
+        )
 
     def _in_volume(self, path: str) -> Path | None:
         for mount, real in self._mounts:
@@ -59,11 +63,11 @@ class PathMap:
     def _in_image(self, path: str) -> Path | None:
         if path.startswith("//") or not path.strip("/"):
             return None
-        inside = self._rootfs / path.lstrip("/")
-        return inside if inside.exists() else None
+        candidate = self._rootfs / path.lstrip("/")
+        return candidate if candidate.exists() else None
 
 
-def _like(path: str, real: Path | None) -> str:
+def _keep_trailing_slash(path: str, real: Path | None) -> str:
     """Return the real path as text, with the slash at its end that the original has."""
     if real is None:
         return path

@@ -42,7 +42,7 @@ class PodWorker:
         self._main = [self._container(spec, policy) for spec in pod["spec"]["containers"]]
         for container in self._main if self._init else ():
             container.state.state = waiting("PodInitializing")
-        self._given: Json = {}
+        self._extra_status: Json = {}
         """Fields of the status that do not follow from the containers. Empty while it waits for a slot."""
         self._stopping = asyncio.Event()
         self._task = asyncio.create_task(self._run(), name=f"pod {self.namespace}/{self.name}")
@@ -72,7 +72,7 @@ class PodWorker:
         self._sandbox.pod = pod
 
     async def stop(self, grace_seconds: float) -> None:
-        """End all containers for good and remove the pod's files; the object is left to the caller."""
+        """Stop all containers permanently and remove the pod's files. The caller handles the object."""
         self._stopping.set()
         await asyncio.gather(*(container.stop(grace_seconds) for container in self._containers))
         await asyncio.wait([self._task])
@@ -83,13 +83,13 @@ class PodWorker:
     def _containers(self) -> list[Container]:
         return [*self._init, *self._main]
 
-    # Life
+    # Lifecycle
 
     async def _run(self) -> None:
         try:
             async with self._slot():
                 if not self._stopping.is_set() and self._bind():
-                    await self._live()
+                    await self._run_containers()
         except Exception:
             _log.exception("cannot run pod %s/%s", self.namespace, self.name)
             self._fail("NodeError", "the node could not run the pod; see the platform's log")
@@ -99,7 +99,7 @@ class PodWorker:
 
     def _fail(self, reason: str, message: str) -> None:
         """Mark the pod as failed, independent of the state of its containers."""
-        self._given |= {"phase": "Failed", "reason": reason, "message": message}
+        self._extra_status |= {"phase": "Failed", "reason": reason, "message": message}
         self._host.recorder.record(self.pod, reason, message, warning=True)
 
     @asynccontextmanager
@@ -127,7 +127,7 @@ class PodWorker:
         """Set the pod's address and start time. Return False if it was deleted before it started."""
         address = self._host.addresses.allocate(container_ports(self.pod), open_ports(self.pod))
         self._sandbox.address = address
-        self._given["startTime"] = timestamp()
+        self._extra_status["startTime"] = timestamp()
         metadata: Json = {}
         if address.ports:
             mapped = json.dumps({str(port): real for port, real in address.ports.items()})
@@ -157,7 +157,7 @@ class PodWorker:
             return False
         return True
 
-    async def _live(self) -> None:
+    async def _run_containers(self) -> None:
         deadline, sidecars = asyncio.create_task(self._enforce_deadline()), list[asyncio.Task[None]]()
         try:
             await self._make_volumes()
@@ -174,10 +174,10 @@ class PodWorker:
             if not self._stopping.is_set():
                 await asyncio.gather(*(container.run() for container in self._main))
         finally:
-            await self._end_sidecars(sidecars)
+            await self._stop_sidecars(sidecars)
             deadline.cancel()
 
-    async def _end_sidecars(self, running: list[asyncio.Task[None]]) -> None:
+    async def _stop_sidecars(self, running: list[asyncio.Task[None]]) -> None:
         """End the sidecars, the last one first, once the pod's own containers have ended."""
         for container in reversed(self._init):
             if container.state.sidecar and running:
@@ -216,16 +216,18 @@ class PodWorker:
         if at(self._host.store.find(POD, self.namespace, self.name), "metadata.uid") != self.uid:
             return
         init, main = ([container.state for container in group] for group in (self._init, self._main))
-        ip, given = self._sandbox.address.ip, self._given
-        status = pod_status(self.pod, init, main, ip, given) if given else unschedulable(self.pod)
+        ip, extra_status = self._sandbox.address.ip, self._extra_status
+        status = (
+            pod_status(self.pod, init, main, ip, extra_status) if extra_status else unschedulable(self.pod)
+        )
         self.pod = self._host.store.update_status(POD, self.namespace, self.name, status)
 
     def logs(self, container: str, *, follow: bool, previous: bool) -> AsyncIterator[bytes]:
         """Return the log of one of its containers. Raises ApiError 400 if there is no previous one."""
-        (found,) = (one for one in self._containers if one.name == container)
-        if previous and not found.state.restarts:
+        (selected,) = (candidate for candidate in self._containers if candidate.name == container)
+        if previous and not selected.state.restarts:
             raise bad_request(f'previous terminated container "{container}" in pod "{self.name}" not found')
-        pieces = log_files.read(
-            found.log(previous=previous), lambda: previous or not found.state.running, follow=follow
+        chunks = log_files.read(
+            selected.log(previous=previous), lambda: previous or not selected.state.running, follow=follow
         )
-        return (self._host.images.inside(piece) async for piece in pieces)
+        return (self._host.images.to_container_paths(chunk) async for chunk in chunks)

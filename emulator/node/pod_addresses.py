@@ -63,14 +63,16 @@ class Addresses:
         self._used: set[str] = set()
         self._random = random.Random()  # noqa: S311 - spreads platforms of one machine, guards nothing
 
-    def allocate(self, ports: Iterable[int], anywhere: Collection[int] = ()) -> PodAddress:
-        """Return an address with free ports. Those in `anywhere` must be free at all addresses."""
+    def allocate(self, ports: Iterable[int], wildcard_ports: Collection[int] = ()) -> PodAddress:
+        """Return an address with free ports. Those in `wildcard_ports` must be free on all addresses."""
         if not self.own:
             return PodAddress(SHARED, {port: _free_port(SHARED) for port in ports})
         ip = self._unused()
         self._used.add(ip)
-        mapped = {port: _free_port(ip) for port in ports if port not in anywhere and not _bindable(ip, port)}
-        return PodAddress(ip, {**mapped, **{port: _free_port("") for port in anywhere}})
+        mapped = {
+            port: _free_port(ip) for port in ports if port not in wildcard_ports and not _bindable(ip, port)
+        }
+        return PodAddress(ip, {**mapped, **{port: _free_port("") for port in wildcard_ports}})
 
     def release(self, address: PodAddress) -> None:
         """Release an address."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from emulator.objects import Json, is_going, is_true, with_transitions
+from emulator.objects import Json, is_terminating, is_true, with_transitions
 
 
 @dataclass
@@ -20,7 +20,7 @@ class ContainerState:
     started: bool = False
     restarts: int = 0
     sidecar: bool = False
-    """Whether it is an init container that goes on beside the others."""
+    """Whether it is an init container that keeps running with the others."""
 
     @property
     def initialized(self) -> bool:
@@ -65,7 +65,7 @@ def phase(restart_policy: str, init: Sequence[ContainerState], main: Sequence[Co
         return "Pending"
     if any(not state.running and state.exit_code is None for state in main):
         return "Pending"
-    # Sidecars are ended behind the pod's own containers, and the pod with them.
+    # Sidecars stop after the main containers, and the pod ends with them.
     if any(state.running for state in (*main, *init)) or restart_policy == "Always":
         return "Running"
     if all(state.exit_code == 0 for state in main):
@@ -74,23 +74,23 @@ def phase(restart_policy: str, init: Sequence[ContainerState], main: Sequence[Co
 
 
 def pod_status(
-    pod: Json, init: Sequence[ContainerState], main: Sequence[ContainerState], ip: str, given: Json
+    pod: Json, init: Sequence[ContainerState], main: Sequence[ContainerState], ip: str, extra_status: Json
 ) -> Json:
-    """Return the whole `status`. `given` are its start time and, as after a deadline, a phase and reason."""
+    """Return the whole `status`. `extra_status` has the start time, and possibly a phase and reason."""
     status = {
         "phase": phase(pod["spec"]["restartPolicy"], init, main),
         "hostIP": "127.0.0.1",
         "initContainerStatuses": [state.document() for state in init],
         "containerStatuses": [state.document() for state in main],
         **({"podIP": ip, "podIPs": [{"ip": ip}]} if ip else {}),
-        **given,
+        **extra_status,
     }
     return status | {"conditions": with_transitions(_conditions(init, main, ip, status["phase"]), pod)}
 
 
 def is_ready(pod: Json) -> bool:
-    """Return whether a pod takes requests: its Ready condition is True and it is not being deleted."""
-    return is_true(pod, "Ready") and not is_going(pod)
+    """Return whether a pod accepts requests: it is Ready and not being deleted."""
+    return is_true(pod, "Ready") and not is_terminating(pod)
 
 
 def _initialized(init: Sequence[ContainerState]) -> bool:
@@ -121,20 +121,20 @@ def _conditions(
         }
     elif phase == "Succeeded":
         initialized["reason"] = "PodCompleted"
-    why: Json = {}
+    cause: Json = {}
     if phase in ("Succeeded", "Failed"):
-        why = {"reason": "PodCompleted" if phase == "Succeeded" else "PodFailed"}
+        cause = {"reason": "PodCompleted" if phase == "Succeeded" else "PodFailed"}
     elif unready:
-        why = {
+        cause = {
             "reason": "ContainersNotReady",
             "message": f"containers with unready status: [{' '.join(unready)}]",
         }
-    ready = not why
+    ready = not cause
     return [
         _condition("PodReadyToStartContainers", bool(ip)),
         initialized,
-        _condition("Ready", ready) | why,
-        _condition("ContainersReady", ready) | why,
+        _condition("Ready", ready) | cause,
+        _condition("ContainersReady", ready) | cause,
         _condition("PodScheduled", True),
     ]
 

@@ -43,7 +43,7 @@ class Observer(Protocol):
         """A probe has failed once; `probe` is Startup, Readiness or Liveness."""
 
     def on_dead(self, probe: str) -> None:
-        """The startup or liveness probe has failed for good; the container is to be killed."""
+        """The startup or liveness probe has failed permanently, so the container must be killed."""
 
 
 async def supervise(container: Json, target: Target, observer: Observer) -> None:
@@ -136,7 +136,7 @@ def _period(probe: Json) -> float:
 
 
 def _pause(probe: Json, attempts: int) -> float:
-    # A command costs a process each time; asking a socket costs a tenth of a millisecond.
+    # An exec probe costs a process each time. A socket probe costs 0.1 ms.
     return _period(probe) if "exec" in probe or attempts > _FAST_ATTEMPTS else FAST_SECONDS
 
 

@@ -34,9 +34,9 @@ class Command:
     env: Mapping[str, str]
     cwd: Path
     writable: Path | None = None
-    """The only folder that it may write below, beside those that all programs write to. None: no limit."""
+    """The only folder that it may write to, in addition to the shared ones. None: no limit."""
     is_isolated: bool = False
-    """Whether it may not write to those either, and connects to nobody."""
+    """Whether the shared folders are read-only too, and connections are blocked."""
 
 
 class ContainerProcess:
@@ -85,7 +85,7 @@ class Launcher:
 
     async def start(self) -> None:
         """Start the watchdog, and detect whether the system has `setpriv`."""
-        self._prefix = await _tie()
+        self._prefix = await _setpriv_prefix()
         self._watchdog = await asyncio.create_subprocess_exec(
             sys.executable,
             "-I",
@@ -112,7 +112,7 @@ class Launcher:
         try:
             process = await asyncio.create_subprocess_exec(
                 *self._prefix,
-                *_limits(command),
+                *_confinement_prefix(command),
                 program,
                 *command.argv[1:],
                 stdin=asyncio.subprocess.DEVNULL,
@@ -126,27 +126,27 @@ class Launcher:
             raise LaunchError(f'exec: "{command.argv[0]}": {error}') from error
         finally:
             os.close(output)
-        self._tell(f"+{process.pid}\n")
+        self._notify_watchdog(f"+{process.pid}\n")
         return ContainerProcess(process, self)
 
     def forget(self, pid: int) -> None:
         """Remove an ended process from the watchdog's list, before the system reuses its id."""
-        self._tell(f"-{pid}\n")
+        self._notify_watchdog(f"-{pid}\n")
 
-    def _tell(self, line: str) -> None:
+    def _notify_watchdog(self, line: str) -> None:
         if self._watchdog is not None and self._watchdog.stdin is not None:
             self._watchdog.stdin.write(line.encode())
 
 
-def _limits(command: Command) -> list[str]:
+def _confinement_prefix(command: Command) -> list[str]:
     """Return the prefix for a command that may write below a folder only."""
     if command.writable is None:
         return []
-    more = ("--offline", "/dev") if command.is_isolated else _SHARED
-    return [sys.executable, "-I", "-S", str(_CONFINEMENT), str(command.writable), *more, "--"]
+    extra = ("--offline", "/dev") if command.is_isolated else _SHARED
+    return [sys.executable, "-I", "-S", str(_CONFINEMENT), str(command.writable), *extra, "--"]
 
 
-async def _tie() -> list[str]:
+async def _setpriv_prefix() -> list[str]:
     """Return the prefix for commands that the kernel kills with this process. Empty: not supported."""
     setpriv = shutil.which("setpriv") if sys.platform == "linux" else None
     if setpriv is None:

@@ -30,7 +30,7 @@ def memory_limit(container: Json) -> int | None:
 
 
 def niceness(pod: Json) -> int:
-    """Return the nice value of a pod. Jobs get a lower priority than pods that answer requests."""
+    """Return the nice value of a pod. Jobs get a lower priority than pods that serve requests."""
     return 0 if pod["spec"].get("restartPolicy", "Always") == "Always" else _BATCH_NICE
 
 

@@ -20,7 +20,7 @@ class VolumeError(ConfigError):
 
 
 def make_volume(volume: Json, pod: Json, folder: Path, lookup: Lookup, mint: MintToken) -> None:
-    """Make one volume at `folder`, anew if it is there. Raises VolumeError and leaves nothing behind."""
+    """Create or refresh one volume at `folder`. On VolumeError it leaves nothing behind."""
     source = next((name for name in volume if name != "name"), "emptyDir")
     if source != "emptyDir" and source != "projected" and source not in (*_KINDS, "downwardAPI"):
         raise VolumeError(
@@ -59,14 +59,14 @@ def _files(part: Json, pod: Json, lookup: Lookup, mint: MintToken) -> Iterator[t
 
 def _object_files(kind: Kind, source: Json, lookup: Lookup) -> Iterable[tuple[str, bytes]]:
     name = source.get("name") or source.get("secretName") or ""
-    found = content(kind, name, lookup, optional=source.get("optional"))
+    entries = content(kind, name, lookup, optional=source.get("optional"))
     items = source.get("items")
     if not items:
-        return found.items()
-    missing = [item["key"] for item in items if item["key"] not in found]
+        return entries.items()
+    missing = [item["key"] for item in items if item["key"] not in entries]
     if missing and not source.get("optional"):
         raise ConfigError(f"references non-existent config key: {missing[0]}")
-    return [(item["path"], found[item["key"]]) for item in items if item["key"] in found]
+    return [(item["path"], entries[item["key"]]) for item in items if item["key"] in entries]
 
 
 def _write(folder: Path, path: str, data: bytes, mode: int) -> None:

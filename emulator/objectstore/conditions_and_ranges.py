@@ -10,24 +10,24 @@ from emulator.objectstore.storage import StoredObject
 _RANGE = re.compile(r"bytes=(?:([0-9]{1,18})-([0-9]{0,18})|-([0-9]{1,18}))")
 
 
-def check_read(headers: Mapping[str, str], found: StoredObject) -> bool:
+def check_read(headers: Mapping[str, str], stored: StoredObject) -> bool:
     """Return whether the caller already has the object (304). Raises PreconditionFailed."""
     match = headers.get("if-match")
-    if match is not None and not _matches(match, found.meta.etag):
-        raise S3Error("PreconditionFailed", f"the object's ETag is {found.meta.etag!r}, not {match!r}")
+    if match is not None and not _matches(match, stored.meta.etag):
+        raise S3Error("PreconditionFailed", f"the object's ETag is {stored.meta.etag!r}, not {match!r}")
     none_match = headers.get("if-none-match")
     if none_match is not None:
-        return _matches(none_match, found.meta.etag)
+        return _matches(none_match, stored.meta.etag)
     since = _time(headers.get("if-modified-since"))
-    return since is not None and int(found.modified) <= since
+    return since is not None and int(stored.modified) <= since
 
 
-def check_write(headers: Mapping[str, str], found: StoredObject | None) -> None:
-    """Raise PreconditionFailed unless If-Match / If-None-Match allow overwriting `found`."""
+def check_write(headers: Mapping[str, str], existing: StoredObject | None) -> None:
+    """Raise PreconditionFailed unless If-Match and If-None-Match allow overwriting `existing`."""
     none_match, match = headers.get("if-none-match"), headers.get("if-match")
-    if none_match is not None and found is not None and _matches(none_match, found.meta.etag):
-        raise S3Error("PreconditionFailed", f"the object {found.key!r} already exists")
-    if match is not None and (found is None or not _matches(match, found.meta.etag)):
+    if none_match is not None and existing is not None and _matches(none_match, existing.meta.etag):
+        raise S3Error("PreconditionFailed", f"the object {existing.key!r} already exists")
+    if match is not None and (existing is None or not _matches(match, existing.meta.etag)):
         raise S3Error("PreconditionFailed", f"the object's ETag is not {match!r}: it was changed or deleted")
 
 
@@ -51,8 +51,8 @@ def byte_range(header: str | None, size: int) -> tuple[int, int] | None:
 
 
 def _matches(header: str, etag: str) -> bool:
-    wanted = {tag.strip().removeprefix("W/").strip('"') for tag in header.split(",")}
-    return "*" in wanted or etag in wanted
+    tags = {tag.strip().removeprefix("W/").strip('"') for tag in header.split(",")}
+    return "*" in tags or etag in tags
 
 
 def _time(header: str | None) -> float | None:

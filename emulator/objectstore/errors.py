@@ -1,4 +1,4 @@
-"""The errors of S3's REST API that the local object store answers with."""
+"""The S3 REST API errors that the local object store returns."""
 
 _STATUS = {
     "AccessDenied": 403,
@@ -32,9 +32,9 @@ _STATUS = {
 
 
 class S3Error(Exception):
-    """A refused or failed request: S3's error code, its HTTP status, and a text for the caller.
+    """A rejected or failed request: S3's error code, its HTTP status, and a message.
 
-    `KeyConflict` is the one code that S3 itself does not have: on a folder `a` and `a/b` cannot both exist.
+    `KeyConflict` is the only code that S3 does not have: in a folder, `a` and `a/b` cannot both exist.
     """
 
     def __init__(self, code: str, message: str) -> None:

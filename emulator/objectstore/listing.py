@@ -13,7 +13,7 @@ MAX_KEYS = 1000
 
 @dataclass(frozen=True)
 class Page:
-    """Keys and common prefixes in one order; `last` is the greatest of both, to go on from."""
+    """Keys and common prefixes in one order. `last` is the greatest of both, where the next page starts."""
 
     keys: tuple[str, ...]
     prefixes: tuple[str, ...]

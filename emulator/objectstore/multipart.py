@@ -31,13 +31,13 @@ class Uploads:
         """Begin an upload."""
         self._storage.bucket(request.bucket)
         (folder := self._storage.uploads / uuid.uuid4().hex).mkdir()
-        about = {"bucket": request.bucket, "key": request.key, "headers": request.kept_headers()}
-        (folder / "upload.json").write_text(json.dumps(about))
+        upload = {"bucket": request.bucket, "key": request.key, "headers": request.stored_headers()}
+        (folder / "upload.json").write_text(json.dumps(upload))
         fields = [("Bucket", request.bucket), ("Key", request.key), ("UploadId", folder.name)]
         return xml_documents.response("InitiateMultipartUploadResult", fields)
 
     async def upload_part(self, request: Request) -> web.Response:
-        """Take one part. Parts cannot be copied from other objects."""
+        """Receive one part. Parts cannot be copied from other objects."""
         if "x-amz-copy-source" in request.headers:
             raise S3Error(
                 "NotImplemented",
@@ -73,20 +73,20 @@ class Uploads:
         return xml_documents.response("CompleteMultipartUploadResult", fields)
 
     async def abort(self, request: Request) -> web.Response:
-        """Drop an upload with its parts."""
+        """Abort an upload and delete its parts."""
         shutil.rmtree(self._find(request)[0])
         return web.Response(status=204)
 
     def _find(self, request: Request) -> tuple[Path, dict[str, str]]:
-        """Return an upload's folder, and the headers that its object answers with. Raises NoSuchUpload."""
+        """Return an upload's folder and its object's response headers. Raises NoSuchUpload."""
         upload_id = request.query["uploadId"]
         file = self._storage.uploads / upload_id / "upload.json"
-        about = json.loads(file.read_bytes()) if _ID.fullmatch(upload_id) and file.exists() else {}
-        if (about.get("bucket"), about.get("key")) != (request.bucket, request.key):
+        upload = json.loads(file.read_bytes()) if _ID.fullmatch(upload_id) and file.exists() else {}
+        if (upload.get("bucket"), upload.get("key")) != (request.bucket, request.key):
             raise S3Error(
                 "NoSuchUpload", f"upload {upload_id[:64]!r} of {request.key!r} not found; start a new upload"
             )
-        return file.parent, about["headers"]
+        return file.parent, upload["headers"]
 
 
 def _part_number(text: str) -> int:

@@ -1,4 +1,4 @@
-"""S3's operations: each takes a request whose signature was verified and returns the HTTP answer."""
+"""The S3 operations. Each takes a request with a verified signature and returns the response."""
 
 import email.utils
 import shutil
@@ -17,7 +17,7 @@ from emulator.objectstore.requests import Request
 from emulator.objectstore.storage import Meta, Storage, StoredObject
 
 _STREAM_FROM_BYTES = 1 << 20
-_PIECE = 1 << 18
+_CHUNK_BYTES = 1 << 18
 _SOURCE = "x-amz-copy-source-"
 Handler = Callable[[Request], Awaitable[web.StreamResponse]]
 
@@ -47,7 +47,7 @@ class Operations:
         }
 
     async def run(self, request: Request) -> web.StreamResponse:
-        """Carry the request out. Raises S3Error, OSError, asyncio.IncompleteReadError."""
+        """Process the request. Raises S3Error, OSError or asyncio.IncompleteReadError."""
         scope, method, subresource = request.operation
         handler = self._table.get(request.operation)
         if handler is not None:
@@ -87,15 +87,15 @@ class Operations:
     async def _list_objects(self, request: Request) -> web.Response:
         query = request.query
         prefix, after = query.get("prefix", ""), _after(query)
-        found = page(
+        result_page = page(
             self._storage.keys(request.bucket, prefix, after),
             prefix=prefix,
             delimiter=query.get("delimiter", ""),
             after=after,
             max_keys=parse_max_keys(query.get("max-keys")),
         )
-        objects = [item for key in found.keys if (item := self._storage.find(request.bucket, key))]
-        return xml_documents.listing(request.bucket, query, found, objects)
+        objects = [item for key in result_page.keys if (item := self._storage.find(request.bucket, key))]
+        return xml_documents.listing(request.bucket, query, result_page, objects)
 
     async def _delete_objects(self, request: Request) -> web.Response:
         keys, quiet = xml_documents.parse_deletes(await request.document())
@@ -111,19 +111,19 @@ class Operations:
         return xml_documents.response("DeleteResult", fields)
 
     async def _get_object(self, request: Request) -> web.StreamResponse:
-        found = self._storage.describe(request.bucket, request.key)
-        headers = _object_headers(found)
-        if check_read(request.headers, found):
+        stored = self._storage.describe(request.bucket, request.key)
+        headers = _object_headers(stored)
+        if check_read(request.headers, stored):
             return web.Response(status=304, headers=headers)
-        span = byte_range(request.headers.get("range"), found.size)
-        first, last = span or (0, found.size - 1)
+        span = byte_range(request.headers.get("range"), stored.size)
+        first, last = span or (0, stored.size - 1)
         status = 206 if span else 200
         if span is not None:
-            headers["Content-Range"] = f"bytes {first}-{last}/{found.size}"
+            headers["Content-Range"] = f"bytes {first}-{last}/{stored.size}"
         headers["Content-Length"] = str(last - first + 1)
         if request.http.method == "HEAD":
             return web.Response(status=status, headers=headers)
-        return await _send(request.http, found.path, first, last - first + 1, status, headers)
+        return await _send(request.http, stored.path, first, last - first + 1, status, headers)
 
     async def _put_object(self, request: Request) -> web.Response:
         self._storage.bucket(request.bucket)
@@ -133,7 +133,7 @@ class Operations:
                 meta = self._copy(request, staged)
             else:
                 with staged.open("wb") as file:
-                    meta = Meta(await request.receive(file), request.kept_headers())
+                    meta = Meta(await request.receive(file), request.stored_headers())
             check_write(request.headers, self._storage.find(request.bucket, request.key))
             self._storage.put(request.bucket, request.key, staged, meta)
         if not is_copy:
@@ -156,11 +156,11 @@ class Operations:
             raise S3Error("PreconditionFailed", f"the object {key!r} has not changed")
         shutil.copyfile(source.path, staged)
         is_replaced = request.headers.get("x-amz-metadata-directive", "COPY").upper() == "REPLACE"
-        return Meta(source.meta.etag, request.kept_headers() if is_replaced else source.meta.headers)
+        return Meta(source.meta.etag, request.stored_headers() if is_replaced else source.meta.headers)
 
     async def _delete_object(self, request: Request) -> web.Response:
-        if found := self._storage.find(request.bucket, request.key):
-            check_write(request.headers, found)
+        if stored := self._storage.find(request.bucket, request.key):
+            check_write(request.headers, stored)
         self._storage.delete(request.bucket, request.key)
         return web.Response(status=204)
 
@@ -168,9 +168,9 @@ class Operations:
 async def _send(
     http: web.BaseRequest, path: str, offset: int, size: int, status: int, headers: Mapping[str, str]
 ) -> web.StreamResponse:
-    """Answer with `size` bytes of the file, large ones streamed.
+    """Respond with `size` bytes of the file, and stream large ones.
 
-    The opened file stays the same if replaced.
+    The open file is not affected if the object is replaced.
     """
     with open(path, "rb") as file:  # noqa: ASYNC230 - as short as all that touches the disk here
         file.seek(offset)
@@ -178,9 +178,9 @@ async def _send(
             return web.Response(body=file.read(size), status=status, headers=headers)
         response = web.StreamResponse(status=status, headers=headers)
         await response.prepare(http)
-        while size and (piece := file.read(min(_PIECE, size))):
-            await response.write(piece)
-            size -= len(piece)
+        while size and (chunk := file.read(min(_CHUNK_BYTES, size))):
+            await response.write(chunk)
+            size -= len(chunk)
         await response.write_eof()
         return response
 
@@ -192,10 +192,10 @@ def _after(query: Mapping[str, str]) -> str:
     return decode_token(token) if token else query.get("start-after", "")
 
 
-def _object_headers(found: StoredObject) -> dict[str, str]:
-    headers = {"content-type": "binary/octet-stream"} | dict(found.meta.headers)
+def _object_headers(stored: StoredObject) -> dict[str, str]:
+    headers = {"content-type": "binary/octet-stream"} | dict(stored.meta.headers)
     return headers | {
-        "ETag": f'"{found.meta.etag}"',
-        "Last-Modified": email.utils.formatdate(found.modified, usegmt=True),
+        "ETag": f'"{stored.meta.etag}"',
+        "Last-Modified": email.utils.formatdate(stored.modified, usegmt=True),
         "Accept-Ranges": "bytes",
     }

@@ -21,9 +21,9 @@ from emulator.objectstore.errors import S3Error
 _MAX_OBJECT_BYTES = 5 << 30
 """S3's own limit of one PutObject."""
 _MAX_CHUNK_BYTES = 1 << 24
-"""Of one aws-chunked chunk, which is held in memory; clients send 64 KiB to 1 MiB."""
+"""The maximum size of an aws-chunked chunk, which is held in memory. Clients send 64 KiB to 1 MiB."""
 _CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})(?:;chunk-signature=(\w*))?\r\n")
-_KEPT_HEADERS = (
+_STORED_HEADERS = (
     "content-type",
     "content-encoding",
     "content-language",
@@ -33,7 +33,7 @@ _KEPT_HEADERS = (
 )
 _METADATA = "x-amz-meta-"
 _MAX_DOCUMENT_BYTES = 2 << 20
-"""Of XML bodies; S3 allows 1,000 keys or 10,000 parts in one."""
+"""The maximum size of an XML body. S3 allows 1,000 keys or 10,000 parts in one."""
 _SUBRESOURCE_NAMES = (
     "accelerate acl analytics attributes cors delete encryption intelligent-tiering inventory legal-hold"
     " lifecycle location logging metrics notification object-lock ownershipControls policy policyStatus"
@@ -61,17 +61,17 @@ class Request:
         scope = "object" if self.key else "bucket" if self.bucket else "service"
         return scope, self.http.method, min(_SUBRESOURCES.intersection(self.query), default="")
 
-    def kept_headers(self) -> dict[str, str]:
-        """Return the headers of an upload that the object answers with later."""
-        kept = {
+    def stored_headers(self) -> dict[str, str]:
+        """Return the upload's headers that are stored with the object and returned on reads."""
+        stored = {
             name: value
             for name, value in self.headers.items()
-            if name in _KEPT_HEADERS or name.startswith(_METADATA)
+            if name in _STORED_HEADERS or name.startswith(_METADATA)
         }
-        encodings = [part.strip() for part in kept.pop("content-encoding", "").split(",")]
+        encodings = [part.strip() for part in stored.pop("content-encoding", "").split(",")]
         if encodings := [part for part in encodings if part and part != "aws-chunked"]:
-            kept["content-encoding"] = ", ".join(encodings)
-        return kept
+            stored["content-encoding"] = ", ".join(encodings)
+        return stored
 
     async def document(self) -> bytes:
         """Return an XML body."""
@@ -88,8 +88,8 @@ class Request:
         async for data in self._chunks() if is_chunked else self.http.content.iter_any():
             if file.tell() + len(data) > max_bytes:
                 raise S3Error("EntityTooLarge", f"the body is larger than {max_bytes} bytes")
-            for take in (file.write, md5.update, sha256.update):
-                take(data)
+            for consume in (file.write, md5.update, sha256.update):
+                consume(data)
         length = self.headers.get("x-amz-decoded-content-length" if is_chunked else "content-length")
         if length not in (None, str(file.tell())):
             raise S3Error("IncompleteBody", f"expected {length} bytes, but received {file.tell()}")

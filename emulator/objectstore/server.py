@@ -7,7 +7,7 @@ from pathlib import Path
 from aiohttp import web
 
 from emulator.addresses import ACCESS_KEY, SECRET_KEY
-from emulator.http_server import HOST, HttpServer, ask_for_body
+from emulator.http_server import HOST, HttpServer, send_continue
 from emulator.objectstore.errors import S3Error
 from emulator.objectstore.operations import Operations
 from emulator.objectstore.requests import Request
@@ -42,13 +42,13 @@ class ObjectStore(HttpServer):
     async def _handle(self, http: web.BaseRequest) -> web.StreamResponse:
         try:
             verify(request := Request(http), self._secrets)
-            await ask_for_body(http)
+            await send_continue(http)
             return await self._operations.run(request)
         except S3Error as error:
-            refusal = error
+            s3_error = error
         except (asyncio.IncompleteReadError, ConnectionError):
-            refusal = S3Error("IncompleteBody", "the body is incomplete")
+            s3_error = S3Error("IncompleteBody", "the body is incomplete")
         except OSError as error:
             _log.exception("object store request failed: %s", http.raw_path)
-            refusal = S3Error("InternalError", f"file system error: {error.strerror}")
-        return error_response(refusal, http.raw_path.partition("?")[0])
+            s3_error = S3Error("InternalError", f"file system error: {error.strerror}")
+        return error_response(s3_error, http.raw_path.partition("?")[0])

@@ -1,8 +1,7 @@
-"""AWS Signature Version 4, the verifying side, for headers and presigned URLs.
+"""Verifies AWS Signature Version 4, in headers and presigned URLs.
 
-A request without any signature is anonymous, which the local store allows. So signatures guard nothing here:
-they show whether a client has the right keys. That of a body's trailer is not looked at,
-since the checksums in it are not either.
+The local store allows anonymous requests, so signatures protect nothing here. They only show whether a client
+has the right keys. A trailer's signature is not verified, because its checksums are not either.
 """
 
 import hashlib
@@ -24,9 +23,10 @@ _UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
 def verify(request: Request, secrets: Mapping[str, str]) -> None:
-    """Raise S3Error unless a request is anonymous, or rightly signed. `secrets` are by access key.
+    """Raise S3Error unless a request is anonymous or correctly signed.
 
-    A body that is signed chunk by chunk is checked while it is read, by the request's `check_chunk`.
+    `secrets` maps access keys to secret keys. A body with signed chunks is verified while it is read, by the
+    request's `check_chunk`.
     """
     query, headers = request.query, request.headers
     if match := _HEADER.fullmatch(headers.get("authorization", "").strip()):
@@ -50,10 +50,12 @@ def verify(request: Request, secrets: Mapping[str, str]) -> None:
         key = hmac.digest(key, _bytes(part), "sha256")
     _check(key, signature, _ALGORITHM, date, scope, _sha256(_bytes(_canonical(request, signed, payload))))
 
-    def check_chunk(data: bytes, given: str) -> None:
+    def check_chunk(data: bytes, chunk_signature: str) -> None:
         nonlocal signature  # each chunk's depends on the one before it
-        _check(key, given, f"{_ALGORITHM}-PAYLOAD", date, scope, signature, _sha256(b""), _sha256(data))
-        signature = given
+        _check(
+            key, chunk_signature, f"{_ALGORITHM}-PAYLOAD", date, scope, signature, _sha256(b""), _sha256(data)
+        )
+        signature = chunk_signature
 
     if payload.startswith(f"STREAMING-{_ALGORITHM}-PAYLOAD"):
         request.check_chunk = check_chunk

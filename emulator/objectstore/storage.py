@@ -35,7 +35,7 @@ class Meta:
     etag: str
     """Without quotes."""
     headers: Mapping[str, str] = field(default_factory=dict)
-    """Headers to answer with: Content-Type, Cache-Control, x-amz-meta-*…; names in lower case."""
+    """Response headers, such as Content-Type, Cache-Control and x-amz-meta-*, in lower case."""
 
 
 @dataclass(frozen=True)
@@ -65,8 +65,8 @@ class Storage:
 
     def buckets(self) -> list[tuple[str, float]]:
         """Return the buckets' names and creation times (seconds since the epoch), by name."""
-        found = (entry for entry in os.scandir(self._root) if not entry.name.startswith("."))
-        return sorted((entry.name, entry.stat().st_ctime) for entry in found if entry.is_dir())
+        entries = (entry for entry in os.scandir(self._root) if not entry.name.startswith("."))
+        return sorted((entry.name, entry.stat().st_ctime) for entry in entries if entry.is_dir())
 
     def bucket(self, name: str) -> Path:
         """Return the bucket's folder. Raises NoSuchBucket, InvalidBucketName."""
@@ -224,11 +224,11 @@ def _walk(folder: Path, base: str, prefix: str, after: str) -> Iterator[str]:
     for name, key, is_folder in sorted(_children(folder, base), key=lambda child: _order(child[1])):
         if not is_folder:
             yield key
-        elif _may_hold(key, prefix, after):
+        elif _may_contain(key, prefix, after):
             yield from _walk(folder / name, key, prefix, after)
 
 
-def _may_hold(folder_key: str, prefix: str, after: str) -> bool:
+def _may_contain(folder_key: str, prefix: str, after: str) -> bool:
     in_prefix = folder_key.startswith(prefix) or prefix.startswith(folder_key)
     return in_prefix and (_order(folder_key) > _order(after) or after.startswith(folder_key))
 

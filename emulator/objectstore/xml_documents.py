@@ -23,20 +23,20 @@ Fields = Sequence[tuple[str, object]]
 
 
 def response(root: str, fields: Fields = ()) -> web.Response:
-    """Answer with a flat document; a value that is a sequence of pairs becomes a nested element."""
-    text = f'{_DECLARATION}<{root} xmlns="{_NAMESPACE}">{_rendered(fields)}</{root}>'
+    """Return a response with a document. A value that is a sequence of pairs becomes a nested element."""
+    text = f'{_DECLARATION}<{root} xmlns="{_NAMESPACE}">{_render(fields)}</{root}>'
     return web.Response(body=text.encode(), content_type="application/xml")
 
 
 def error_response(error: S3Error, resource: str) -> web.Response:
-    """Answer with an error; unlike the other documents it has no namespace."""
+    """Return an error response. Unlike the other documents it has no namespace."""
     fields = [("Code", error.code), ("Message", error.message), ("Resource", resource)]
-    text = _DECLARATION + _rendered([("Error", fields)])
+    text = _DECLARATION + _render([("Error", fields)])
     return web.Response(body=text.encode(), status=error.status, content_type="application/xml")
 
 
 def listing(bucket: str, query: dict[str, str], page: Page, objects: Iterable[StoredObject]) -> web.Response:
-    """Answer with a page of ListObjects (V1) or ListObjectsV2, whichever the query asks for."""
+    """Return a page of ListObjects (V1) or ListObjectsV2, depending on the query."""
     encode: Callable[[str], str] = _url_encoded if query.get("encoding-type") == "url" else str
     fields: list[tuple[str, object]] = [
         ("Name", bucket),
@@ -51,13 +51,13 @@ def listing(bucket: str, query: dict[str, str], page: Page, objects: Iterable[St
     fields += (
         _position_v2(query, page) if query.get("list-type") == "2" else _position_v1(query, page, encode)
     )
-    fields += [("Contents", _contents(found, encode(found.key))) for found in objects]
+    fields += [("Contents", _contents(stored, encode(stored.key))) for stored in objects]
     fields += [("CommonPrefixes", [("Prefix", encode(prefix))]) for prefix in page.prefixes]
     return response("ListBucketResult", fields)
 
 
 def parse_deletes(body: bytes) -> tuple[list[str], bool]:
-    """Return the keys of a DeleteObjects request and whether it wants a quiet answer; raises MalformedXML."""
+    """Return the keys of a DeleteObjects request and its Quiet flag. Raises MalformedXML."""
     root = parse(body, "Delete")
     keys = [child_text(item, "Key") for item in root.findall("Object")]
     if not 0 < len(keys) <= _MAX_DELETES:
@@ -77,12 +77,12 @@ def _url_encoded(text: str) -> str:
     return quote(text, safe="/-_.~*")
 
 
-def _contents(found: StoredObject, key: str) -> Fields:
+def _contents(stored: StoredObject, key: str) -> Fields:
     return [
         ("Key", key),
-        ("LastModified", timestamp(found.modified)),
-        ("ETag", f'"{found.meta.etag}"'),
-        ("Size", found.size),
+        ("LastModified", timestamp(stored.modified)),
+        ("ETag", f'"{stored.meta.etag}"'),
+        ("Size", stored.size),
         ("StorageClass", "STANDARD"),
     ]
 
@@ -105,14 +105,14 @@ def _position_v1(query: dict[str, str], page: Page, encode: Callable[[str], str]
     return fields
 
 
-def _rendered(fields: Fields) -> str:
+def _render(fields: Fields) -> str:
     # By hand: a page of a listing has 5,000 elements, and ElementTree takes longer for them than the disk.
     return "".join(f"<{name}>{_content(value)}</{name}>" for name, value in fields)
 
 
 def _content(value: object) -> str:
     if isinstance(value, (list, tuple)):
-        return _rendered(value)
+        return _render(value)
     return escape(_NO_XML.sub("\ufffd", str(value)))
 
 

@@ -22,11 +22,11 @@ class ServingOptions:
     """Settings of Serving; they stand for Knative's config-autoscaler and config-deployment."""
 
     scale_to_zero_seconds: float = 30.0
-    """How long a revision may be idle before its pods end, where its annotations say nothing."""
+    """How long a revision may be idle before its pods stop, unless its annotations override it."""
     tick_seconds: float = 0.5
-    """How often the scale is decided on; growing from zero is at once."""
+    """The interval of scaling decisions. Scaling from zero is immediate."""
     max_queued: int = 10_000
-    """Requests that may wait for one revision; further ones are answered with 503."""
+    """The maximum number of queued requests per revision. Additional ones get 503."""
     progress_deadline_seconds: float = 600.0
     """How long a new revision may take to become ready."""
 
@@ -52,20 +52,20 @@ class Scaling:
     @classmethod
     def of(cls, revision: Mapping[str, Any], *, idle_seconds: float) -> "Scaling":
         """Read a revision; `idle_seconds` is the default. Bad values count as absent."""
-        notes = _Annotations(revision["metadata"].get("annotations") or {})
+        annotations = _Annotations(revision["metadata"].get("annotations") or {})
         limit = int(revision["spec"].get("containerConcurrency") or 0)
-        target = notes.number("target", _DEFAULT_TARGET)
+        target = annotations.number("target", _DEFAULT_TARGET)
         target = min(target, limit) if limit else target
-        used = notes.number("target-utilization-percentage", _DEFAULT_UTILIZATION) / 100
-        delay = notes.duration("scale-down-delay", notes.duration("window", idle_seconds))
-        retention = notes.duration("scale-to-zero-pod-retention-period", 0.0)
-        min_scale = int(notes.number("min-scale", notes.number("minScale", 0)))
+        utilization = annotations.number("target-utilization-percentage", _DEFAULT_UTILIZATION) / 100
+        delay = annotations.duration("scale-down-delay", annotations.duration("window", idle_seconds))
+        retention = annotations.duration("scale-to-zero-pod-retention-period", 0.0)
+        min_scale = int(annotations.number("min-scale", annotations.number("minScale", 0)))
         return cls(
             min_scale=min_scale,
-            max_scale=int(notes.number("max-scale", notes.number("maxScale", 0))),
-            initial_scale=max(1, int(notes.number("initial-scale", 1)), min_scale),
-            activation_scale=max(1, int(notes.number("activation-scale", 1))),
-            target=max(target * used, 0.01),
+            max_scale=int(annotations.number("max-scale", annotations.number("maxScale", 0))),
+            initial_scale=max(1, int(annotations.number("initial-scale", 1)), min_scale),
+            activation_scale=max(1, int(annotations.number("activation-scale", 1))),
+            target=max(target * utilization, 0.01),
             concurrency_limit=limit,
             idle_seconds=max(delay, retention),
         )
@@ -94,23 +94,26 @@ class _Annotations:
 
 
 class Autoscaler:
-    """Computes the wanted number of pods from a revision's concurrency at each tick."""
+    """Computes the desired number of pods from a revision's concurrency at each tick."""
 
     def __init__(self, scaling: Scaling) -> None:
         self.scaling = scaling
-        self._wanted: deque[tuple[float, int]] = deque()
+        self._history: deque[tuple[float, int]] = deque()
 
     def observe(self, now: float, concurrency: float) -> int:
-        """Take the mean concurrency since the last call and return the pods wanted; `now` is in seconds."""
-        # Rounded, or a request that ended a microsecond ago would ask for one more pod.
-        self.want(now, math.ceil(round(concurrency / self.scaling.target, 3)))
-        return self.scaling.bounded(max(pods for _, pods in self._wanted))
+        """Record the mean concurrency since the last call, and return the desired number of pods.
 
-    def want(self, now: float, pods: int) -> None:
-        """Record the number of pods wanted now, and drop records older than the idle time."""
-        while self._wanted and self._wanted[-1][1] <= pods:
-            self._wanted.pop()
-        self._wanted.append((now, pods))
+        `now` is in seconds.
+        """
+        # Rounded, or a request that ended a microsecond ago would ask for one more pod.
+        self.record_desired(now, math.ceil(round(concurrency / self.scaling.target, 3)))
+        return self.scaling.bounded(max(pods for _, pods in self._history))
+
+    def record_desired(self, now: float, pods: int) -> None:
+        """Record the currently desired number of pods, and drop records older than the idle time."""
+        while self._history and self._history[-1][1] <= pods:
+            self._history.pop()
+        self._history.append((now, pods))
         # The last record before the window still applies at its beginning.
-        while len(self._wanted) > 1 and self._wanted[0][0] < now - self.scaling.idle_seconds:
-            self._wanted.popleft()
+        while len(self._history) > 1 and self._history[0][0] < now - self.scaling.idle_seconds:
+            self._history.popleft()

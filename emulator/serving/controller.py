@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, REVISION, ROUTE, Kind
 from emulator.apiserver.store import Store
-from emulator.objects import Json, condition, is_going, is_true, key, label
+from emulator.objects import Json, condition, is_terminating, is_true, key, label
 from emulator.serving.manifests import (
     GENERATION_LABEL,
     SERVICE_LABEL,
@@ -27,7 +27,7 @@ from emulator.serving.statuses import (
     service_status,
 )
 
-KEPT_REVISIONS = 10
+RETAINED_REVISIONS = 10
 """Number of revisions without traffic that a Service keeps for rollbacks."""
 
 OnTraffic = Callable[[str, str, Sequence[Target], str], None]
@@ -44,43 +44,43 @@ class ServiceController:
         self._revisions: dict[tuple[str, str], dict[str, Json]] = {}
 
     def start(self) -> None:
-        """Take in the revisions of an earlier platform: traffic depends on all of a Service's."""
+        """Load the revisions of an earlier platform process. Routing needs all of a Service's revisions."""
         for revision in self._store.list(REVISION):
-            self._known(revision)[revision["metadata"]["name"]] = revision
+            self._service_revisions(revision)[revision["metadata"]["name"]] = revision
 
     def observe_revision(self, type: str, revision: Json) -> None:
         """Process a change of a revision and reconcile its Service."""
         namespace, name = key(revision)
         if type == "DELETED":
-            self._known(revision).pop(name, None)
+            self._service_revisions(revision).pop(name, None)
         else:
-            self._known(revision)[name] = revision
+            self._service_revisions(revision)[name] = revision
         self.reconcile(namespace, label(revision, SERVICE_LABEL))
 
-    def _known(self, revision: Json) -> dict[str, Json]:
+    def _service_revisions(self, revision: Json) -> dict[str, Json]:
         """Return the known revisions of a revision's Service."""
-        place = (revision["metadata"]["namespace"], label(revision, SERVICE_LABEL))
-        return self._revisions.setdefault(place, {})
+        service_key = (revision["metadata"]["namespace"], label(revision, SERVICE_LABEL))
+        return self._revisions.setdefault(service_key, {})
 
     def reconcile(self, namespace: str, name: str) -> None:
         """Create and update the objects of one Service. A deleted Service is ignored."""
         ksvc = self._store.find(KSERVICE, namespace, name)
-        if ksvc is None or is_going(ksvc):
+        if ksvc is None or is_terminating(ksvc):
             if ksvc is None and not self._revisions.get((namespace, name)):
                 self._revisions.pop((namespace, name), None)
             return
         revisions = self._revisions.setdefault((namespace, name), {})
-        configuration = self._configuration(ksvc, revisions)
-        route, targets = self._route(ksvc, configuration, revisions)
+        configuration = self._reconcile_configuration(ksvc, revisions)
+        route, targets = self._reconcile_route(ksvc, configuration, revisions)
         status = service_status(ksvc, configuration, route)
         self._store.update_status(KSERVICE, namespace, name, status)
         newest = configuration["status"].get("latestCreatedRevisionName", "")
         self._on_traffic(namespace, name, targets, newest)
-        self._collect(configuration, revisions, {target.revision for target in targets})
+        self._delete_old_revisions(configuration, revisions, {target.revision for target in targets})
 
-    def _configuration(self, ksvc: Json, revisions: dict[str, Json]) -> Json:
+    def _reconcile_configuration(self, ksvc: Json, revisions: dict[str, Json]) -> Json:
         configuration = self._ensure(CONFIGURATION, configuration_of(ksvc))
-        latest, error = self._latest(configuration, revisions)
+        latest, error = self._ensure_latest_revision(configuration, revisions)
         # As in Knative, the latest ready revision never goes back to an older one, even if it fails.
         current = configuration.get("status", {}).get("latestReadyRevisionName")
         ready = [
@@ -91,7 +91,9 @@ class ServiceController:
         status = configuration_status(configuration, latest, ready[-1] if ready else None, error=error)
         return self._store.update_status(CONFIGURATION, *key(configuration), status)
 
-    def _latest(self, configuration: Json, revisions: dict[str, Json]) -> tuple[Json | None, str]:
+    def _ensure_latest_revision(
+        self, configuration: Json, revisions: dict[str, Json]
+    ) -> tuple[Json | None, str]:
         """Return the revision of the current generation, created if needed, and an error message."""
         name = revision_name(configuration)
         namespace = configuration["metadata"]["namespace"]
@@ -102,20 +104,23 @@ class ServiceController:
             except ApiError as error:
                 return None, error.message
             revisions[name] = revision
-        wanted = str(configuration["metadata"]["generation"])
+        generation = str(configuration["metadata"]["generation"])
         if (
-            label(revision, GENERATION_LABEL) != wanted
+            label(revision, GENERATION_LABEL) != generation
             and revision["spec"] != revision_of(configuration)["spec"]
         ):
             return None, f'Revision name "{name}" is already taken, cannot create a new Revision.'
         return revision, ""
 
-    def _route(
+    def _reconcile_route(
         self, ksvc: Json, configuration: Json, revisions: dict[str, Json]
     ) -> tuple[Json, Sequence[Target]]:
         route = self._ensure(ROUTE, route_of(ksvc))
         namespace, name = key(route)
-        ready = {each: condition(obj, "Ready").get("status", "Unknown") for each, obj in revisions.items()}
+        ready = {
+            revision_key: condition(obj, "Ready").get("status", "Unknown")
+            for revision_key, obj in revisions.items()
+        }
         latest_ready = configuration["status"].get("latestReadyRevisionName")
         failed = condition(configuration, "Ready").get("status") == "False"
         targets, assigned = resolve_targets(route["spec"]["traffic"], latest_ready, ready, failed=failed)
@@ -136,22 +141,24 @@ class ServiceController:
             entry |= {"tag": target.tag, "url": self._url_of(f"{target.tag}-{name}", namespace)}
         return entry
 
-    def _ensure(self, kind: Kind, wanted: Json) -> Json:
+    def _ensure(self, kind: Kind, desired: Json) -> Json:
         """Create or update an object of the Service."""
-        live = self._store.find(kind, *key(wanted))
+        live = self._store.find(kind, *key(desired))
         if live is None:
-            return self._store.create(kind, wanted)
-        metadata = {**live["metadata"], **wanted["metadata"]}
-        if live["spec"] == wanted["spec"] and _equal_but_empty(live["metadata"], metadata):
+            return self._store.create(kind, desired)
+        metadata = {**live["metadata"], **desired["metadata"]}
+        if live["spec"] == desired["spec"] and _equal_ignoring_empty(live["metadata"], metadata):
             return live
-        return self._store.update(kind, {**live, "metadata": metadata, "spec": wanted["spec"]})
+        return self._store.update(kind, {**live, "metadata": metadata, "spec": desired["spec"]})
 
-    def _collect(self, configuration: Json, revisions: dict[str, Json], routed: set[str]) -> None:
+    def _delete_old_revisions(
+        self, configuration: Json, revisions: dict[str, Json], routed: set[str]
+    ) -> None:
         """Delete the oldest unused revisions."""
         status = configuration["status"]
-        kept = routed | {status.get("latestCreatedRevisionName"), status.get("latestReadyRevisionName")}
-        spare = [name for name, _ in _by_generation(revisions) if name not in kept]
-        for name in spare[: max(0, len(spare) - KEPT_REVISIONS)]:
+        in_use = routed | {status.get("latestCreatedRevisionName"), status.get("latestReadyRevisionName")}
+        unused = [name for name, _ in _by_generation(revisions) if name not in in_use]
+        for name in unused[: max(0, len(unused) - RETAINED_REVISIONS)]:
             with contextlib.suppress(ApiError):
                 self._store.delete(REVISION, configuration["metadata"]["namespace"], name)
 
@@ -169,7 +176,7 @@ def _by_generation(revisions: dict[str, Json]) -> list[tuple[str, Json]]:
     return sorted(revisions.items(), key=lambda item: int(label(item[1], GENERATION_LABEL) or 0))
 
 
-def _equal_but_empty(left: Json, right: Json) -> bool:
+def _equal_ignoring_empty(left: Json, right: Json) -> bool:
     """Return whether two metadata are equal, if empty and absent fields count as equal."""
     return {name: value for name, value in left.items() if value} == {
         name: value for name, value in right.items() if value

@@ -11,7 +11,7 @@ from emulator.objects import Key
 from emulator.serving.load_balancing import Backend
 
 BUFFERED_BYTES = 64 * 1024
-"""Bodies of known length up to this are passed on in one piece, longer ones as they come."""
+"""Bodies of known length up to this size are buffered. Longer ones are streamed."""
 _IDLE_CONNECTION_SECONDS = 3.0
 """Shorter than servers keep idle connections open, so that none is used just as its pod closes it."""
 _FORWARDED = "X-Forwarded-For"
@@ -66,9 +66,9 @@ class Proxy:
     async def send(
         self, request: web.BaseRequest, headers: CIMultiDict[str], body: bytes | None, backend: Backend
     ) -> aiohttp.ClientResponse:
-        """Send the request, with the body given or else the request's own stream; return the response's head.
+        """Send the request with `body`, or else with its own stream. Return the response's head.
 
-        Raises NotSent or BadResponse. The response has to be released by `pass_back`.
+        Raises NotSent or BadResponse. `relay_response` must release the response.
         """
         data = body if body is not None else request.content
         try:
@@ -119,14 +119,14 @@ def _target(request: web.BaseRequest, backend: Backend) -> URL:
 
 def end_to_end(headers: MultiMapping[str]) -> CIMultiDict[str]:
     """Return the headers without those that belong to one connection only."""
-    named = headers.getall("Connection", ())
-    options = {option.strip().lower() for value in named for option in value.split(",")}
+    connection_headers = headers.getall("Connection", ())
+    options = {option.strip().lower() for value in connection_headers for option in value.split(",")}
     dropped = _HOP_BY_HOP | options
     return CIMultiDict((name, value) for name, value in headers.items() if name.lower() not in dropped)
 
 
-async def pass_back(upstream: aiohttp.ClientResponse, request: web.BaseRequest) -> web.StreamResponse:
-    """Answer the request with a pod's response. Raises BadResponse if that ends early."""
+async def relay_response(upstream: aiohttp.ClientResponse, request: web.BaseRequest) -> web.StreamResponse:
+    """Send a pod's response to the client. Raises BadResponse if it ends early."""
     headers = end_to_end(upstream.headers)
     length = upstream.content_length
     try:

@@ -12,7 +12,7 @@ import aiohttp
 from aiohttp import web
 from multidict import CIMultiDict
 
-from emulator.http_server import HttpServer, ask_for_body
+from emulator.http_server import HttpServer, send_continue
 from emulator.objects import Json, Key
 from emulator.serving.forwarding import (
     BUFFERED_BYTES,
@@ -20,7 +20,7 @@ from emulator.serving.forwarding import (
     NotSent,
     Proxy,
     headers_for_pod,
-    pass_back,
+    relay_response,
 )
 from emulator.serving.load_balancing import Unavailable
 from emulator.serving.revision import RevisionRuntime
@@ -34,7 +34,7 @@ FindRevision = Callable[[Key], RevisionRuntime | None]
 
 
 class Gateway(HttpServer):
-    """An HTTP server before all revisions. `requests` counts those that have arrived."""
+    """An HTTP server in front of all revisions. `requests` counts the received requests."""
 
     def __init__(self, find: FindRevision, port: int) -> None:
         sizes: Json = {"max_line_size": BUFFERED_BYTES, "max_field_size": BUFFERED_BYTES}
@@ -63,42 +63,44 @@ class Gateway(HttpServer):
             async with asyncio.timeout(revision.timeout_seconds):
                 return await self._serve(request, headers_for_pod(request, mapped), revision)
         except TimeoutError:
-            return self._broken(request, 504, f"no response within {revision.timeout_seconds:g} s")
+            return self._fail_response(request, 504, f"no response within {revision.timeout_seconds:g} s")
         except Unavailable as error:
             return _error(503, str(error))
         except BadResponse as error:
-            return self._broken(
+            return self._fail_response(
                 request, 502, f"the pod closed the connection before completing the response: {error}"
             )
 
     async def _serve(
         self, request: web.BaseRequest, headers: CIMultiDict[str], revision: RevisionRuntime
     ) -> web.StreamResponse:
-        await ask_for_body(request)
+        await send_continue(request)
         length = request.content_length
         body = await request.read() if length is not None and length <= BUFFERED_BYTES else None
         while True:
             backend = await revision.throttler.acquire()
             try:
                 with contextlib.suppress(NotSent):
-                    return await _answer(await self._proxy.send(request, headers, body, backend), request)
+                    return await _relay_or_close(
+                        await self._proxy.send(request, headers, body, backend), request
+                    )
             except BadResponse:
-                revision.doubt(backend)
+                revision.quarantine(backend)
                 raise
             finally:
                 revision.throttler.release(backend)
             await asyncio.sleep(_RETRY_SECONDS)
 
-    def _broken(self, request: web.BaseRequest, status: int, text: str) -> web.StreamResponse:
+    def _fail_response(self, request: web.BaseRequest, status: int, text: str) -> web.StreamResponse:
         """Return an error response. If a response has already begun, its connection is closed instead."""
         if request.writer is not None and request.writer.output_size and request.transport is not None:
             request.transport.abort()
         return _error(status, text)
 
 
-async def _answer(upstream: aiohttp.ClientResponse, request: web.BaseRequest) -> web.StreamResponse:
+async def _relay_or_close(upstream: aiohttp.ClientResponse, request: web.BaseRequest) -> web.StreamResponse:
     try:
-        return await pass_back(upstream, request)
+        return await relay_response(upstream, request)
     except BaseException:
         # A connection with unread data cannot be used for another request.
         upstream.close()

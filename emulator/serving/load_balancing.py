@@ -47,31 +47,31 @@ class Throttler:
 
     @property
     def has_ready(self) -> bool:
-        """Whether any backend takes requests."""
+        """Whether any backend accepts requests."""
         return any(backend.ready for backend in self._backends)
 
     async def acquire(self) -> Backend:
-        """Return a backend with room for one more request, waiting for it in order of arrival.
+        """Return a backend with capacity for one more request, waiting in order of arrival.
 
-        Raises Unavailable. Each backend got has to be released. Waiting ends by cancelling, such as by a
-        timeout.
+        Raises Unavailable. The caller must release the backend. Cancellation, such as a timeout, ends the
+        wait.
         """
         backend = None if self._waiting else self._least_loaded()
         if backend is not None:
-            self._take(backend)
+            self._assign(backend)
             return backend
         if len(self._waiting) >= self._max_queued:
             raise Unavailable(
                 f"{len(self._waiting)} requests are already queued for this revision; try again later"
             )
-        place: asyncio.Future[Backend] = asyncio.get_running_loop().create_future()
+        waiter: asyncio.Future[Backend] = asyncio.get_running_loop().create_future()
         self._integrate()
-        self._waiting.append(place)
+        self._waiting.append(waiter)
         self._on_demand()
         try:
-            return await place
+            return await waiter
         except asyncio.CancelledError:
-            self._give_up(place)
+            self._cancel_wait(waiter)
             raise
 
     def release(self, backend: Backend) -> None:
@@ -104,9 +104,9 @@ class Throttler:
         """Fail every waiting request."""
         self._integrate()
         while self._waiting:
-            place = self._waiting.popleft()
-            if not place.done():
-                place.set_exception(error)
+            waiter = self._waiting.popleft()
+            if not waiter.done():
+                waiter.set_exception(error)
 
     def mean_concurrency(self) -> float:
         """Return the mean of `concurrency` over time since the last call."""
@@ -127,7 +127,7 @@ class Throttler:
         free = [backend for backend in self._backends if backend.ready and backend.in_flight < limit]
         return min(free, key=lambda backend: backend.in_flight, default=None)
 
-    def _take(self, backend: Backend) -> None:
+    def _assign(self, backend: Backend) -> None:
         self._integrate()
         backend.in_flight += 1
         self._active += 1
@@ -135,15 +135,15 @@ class Throttler:
     def _dispatch(self) -> None:
         while self._waiting and (backend := self._least_loaded()) is not None:
             self._integrate()
-            place = self._waiting.popleft()
-            if not place.done():
-                self._take(backend)
-                place.set_result(backend)
+            waiter = self._waiting.popleft()
+            if not waiter.done():
+                self._assign(backend)
+                waiter.set_result(backend)
 
-    def _give_up(self, place: asyncio.Future[Backend]) -> None:
+    def _cancel_wait(self, waiter: asyncio.Future[Backend]) -> None:
         # A backend may have been assigned in the loop iteration in which the waiting request was cancelled.
-        if place.done() and not place.cancelled() and place.exception() is None:
-            self.release(place.result())
-        elif place in self._waiting:
+        if waiter.done() and not waiter.cancelled() and waiter.exception() is None:
+            self.release(waiter.result())
+        elif waiter in self._waiting:
             self._integrate()
-            self._waiting.remove(place)
+            self._waiting.remove(waiter)

@@ -33,12 +33,12 @@ def _metadata(ksvc: Json) -> Json:
 
 
 def configuration_of(ksvc: Json) -> Json:
-    """Return the Configuration that a Service wants."""
+    """Return the desired Configuration of a Service."""
     return {"metadata": _metadata(ksvc), "spec": {"template": ksvc["spec"]["template"]}}
 
 
 def route_of(ksvc: Json) -> Json:
-    """Return the Route that a Service wants: all traffic to the latest revision, where it says nothing."""
+    """Return the desired Route of a Service. By default all traffic goes to the latest revision."""
     traffic = copy.deepcopy(ksvc["spec"].get("traffic")) or [{"latestRevision": True, "percent": 100}]
     for target in traffic:
         if not target.get("revisionName"):
@@ -56,20 +56,20 @@ def revision_name(configuration: Json) -> str:
 def revision_of(configuration: Json) -> Json:
     """Return the Revision of a Configuration's present generation."""
     metadata, template = configuration["metadata"], configuration["spec"]["template"]
-    own = template.get("metadata") or {}
+    template_metadata = template.get("metadata") or {}
     return {
         "metadata": {
             "name": revision_name(configuration),
             "namespace": metadata["namespace"],
             "labels": {
-                **(own.get("labels") or {}),
+                **(template_metadata.get("labels") or {}),
                 SERVICE_LABEL: metadata["labels"][SERVICE_LABEL],
                 f"{DOMAIN}/serviceUID": metadata["labels"][f"{DOMAIN}/serviceUID"],
                 CONFIGURATION_LABEL: metadata["name"],
                 f"{DOMAIN}/configurationUID": metadata["uid"],
                 GENERATION_LABEL: str(metadata["generation"]),
             },
-            "annotations": own.get("annotations") or {},
+            "annotations": template_metadata.get("annotations") or {},
             "ownerReferences": [owner_reference(configuration)],
         },
         "spec": _revision_spec(template["spec"]),
@@ -89,7 +89,7 @@ def _revision_spec(spec: Json) -> Json:
 
 
 def serving_container(spec: Json) -> Json:
-    """Return the container that takes the requests: the one with a port, or the only one."""
+    """Return the container that serves requests: the one with a port, or the only one."""
     containers: list[Json] = spec["containers"]
     return next((container for container in containers if container.get("ports")), containers[0])
 
@@ -132,16 +132,16 @@ def _pod_spec(revision: Json, digests: Mapping[str, str]) -> Json:
     port = serving_port(spec)
     serving = serving_container(spec)
     serving["ports"] = [{"name": "user-port", "containerPort": port, "protocol": "TCP"}]
-    given = {
+    knative_variables = {
         "PORT": str(port),
         "K_REVISION": revision["metadata"]["name"],
         "K_CONFIGURATION": revision["metadata"]["labels"][CONFIGURATION_LABEL],
         "K_SERVICE": revision["metadata"]["labels"][SERVICE_LABEL],
     }
-    named = [{"name": name, "value": value} for name, value in given.items()]
+    knative_env = [{"name": name, "value": value} for name, value in knative_variables.items()]
     for container in spec["containers"]:
         container.setdefault("terminationMessagePolicy", "FallbackToLogsOnError")
         container["image"] = digests.get(container["name"], container["image"])
-        own = [entry for entry in container.get("env", ()) if entry["name"] not in given]
-        container["env"] = [*own, *named]
+        user_env = [entry for entry in container.get("env", ()) if entry["name"] not in knative_variables]
+        container["env"] = [*user_env, *knative_env]
     return dict(spec)

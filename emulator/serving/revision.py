@@ -11,7 +11,7 @@ from emulator.apiserver.store import Store
 from emulator.images import ImageError, ImageStore, Reference
 from emulator.node.pod_addresses import real_port
 from emulator.node.pod_status import is_ready
-from emulator.objects import Json, condition, is_going, is_true, key, label
+from emulator.objects import Json, condition, is_terminating, is_true, key, label
 from emulator.serving.autoscaling import Autoscaler, Scaling, ServingOptions
 from emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from emulator.serving.manifests import SERVICE_LABEL, pod_of, serving_port
@@ -19,8 +19,8 @@ from emulator.serving.statuses import RevisionFacts, revision_status
 
 _log = logging.getLogger(__name__)
 _STARTING = ("ContainerCreating", "PodInitializing")
-_DOUBT_SECONDS = 0.2
-"""Seconds without new requests for a pod that broke off a response. Its status shows by then if it ended."""
+_QUARANTINE_SECONDS = 0.2
+"""How long a pod that aborted a response gets no requests. By then its status shows whether it ended."""
 
 
 @dataclass
@@ -33,9 +33,9 @@ class _Pod:
     """Whether it was ready once: if its container ends, requests wait for the next start."""
 
     @property
-    def going(self) -> bool:
-        """Whether it is being deleted; its place is free for another."""
-        return is_going(self.object)
+    def terminating(self) -> bool:
+        """Whether it is being deleted, so that another pod can replace it."""
+        return is_terminating(self.object)
 
 
 class RevisionRuntime:
@@ -62,31 +62,31 @@ class RevisionRuntime:
         has_crashed = self._healthy and health.get("status") == "False"
         self._crash = (health.get("reason", ""), health.get("message", "")) if has_crashed else None
         self._failure: tuple[str, str] | None = None
-        self._wanted = 0 if self._healthy else self.scaling.initial_scale
-        self._begun = asyncio.get_running_loop().time()
+        self._desired = 0 if self._healthy else self.scaling.initial_scale
+        self._started_at = asyncio.get_running_loop().time()
         self._closed = False
 
     @property
     def active(self) -> bool:
         """Whether the revision needs ticks now."""
-        return bool(self._pods or self._wanted or not self._digests or self.throttler.concurrency)
+        return bool(self._pods or self._desired or not self._digests or self.throttler.concurrency)
 
     def rescale(self, revision: Json) -> None:
-        """Take over the limits of scale in a revision's annotations, which may change."""
+        """Apply the scale bounds in a revision's annotations, which may change."""
         scaling = Scaling.of(revision, idle_seconds=self._options.scale_to_zero_seconds)
         self.scaling = self._autoscaler.scaling = scaling
 
     def tick(self) -> None:
         """Scale by the load since the last tick, and write the status."""
         moment = asyncio.get_running_loop().time()
-        wanted = self._autoscaler.observe(moment, self.throttler.mean_concurrency())
+        desired = self._autoscaler.observe(moment, self.throttler.mean_concurrency())
         if not self.needed and not self.throttler.concurrency:
-            wanted = 0
+            desired = 0
         elif not self._healthy:
-            wanted = 0 if self._timed_out(moment) else max(wanted, self.scaling.initial_scale)
+            desired = 0 if self._timed_out(moment) else max(desired, self.scaling.initial_scale)
         if not self._digests:
             self._resolve()
-        self._scale_to(wanted)
+        self._scale_to(desired)
 
     def observe(self, type: str, pod: Json) -> None:
         """Process a change of one of the revision's pods."""
@@ -97,13 +97,13 @@ class RevisionRuntime:
             entry = self._pods.get(uid) or self._adopt(pod)
             entry.object = pod
             self._update_backend(entry)
-            if pod.get("status", {}).get("phase") in ("Succeeded", "Failed") and not entry.going:
+            if pod.get("status", {}).get("phase") in ("Succeeded", "Failed") and not entry.terminating:
                 self._delete(entry)
-        self._judge()
+        self._update_health()
         self.publish()
 
-    def doubt(self, backend: Backend) -> None:
-        """Send no requests to a backend that broke off a response until its pod's state is known.
+    def quarantine(self, backend: Backend) -> None:
+        """Send no requests to a backend that aborted a response until its pod's state is known.
 
         The kernel closes a dying process's connections before its port, so it would still accept the next
         request, which would be lost.
@@ -112,7 +112,7 @@ class RevisionRuntime:
         if entry is not None and not entry.doubted:
             entry.doubted = True
             self._update_backend(entry)
-            asyncio.get_running_loop().call_later(_DOUBT_SECONDS, self._trust, entry)
+            asyncio.get_running_loop().call_later(_QUARANTINE_SECONDS, self._end_quarantine, entry)
 
     def close(self) -> None:
         """Fail all waiting requests, because the revision was deleted. Its pods are deleted with it."""
@@ -129,7 +129,7 @@ class RevisionRuntime:
             failure=self._failure,
             crash=self._crash,
             timed_out=self._timed_out(asyncio.get_running_loop().time()),
-            wanted=self._wanted,
+            wanted=self._desired,
             ready=sum(entry.backend.ready for entry in self._pods.values()),
         )
         with contextlib.suppress(ApiError):
@@ -155,14 +155,14 @@ class RevisionRuntime:
             self._digests, self._failure = digests, None
         self.publish()
 
-    def _judge(self) -> None:
+    def _update_health(self) -> None:
         """Derive the revision's health from its pods."""
         ready = sum(entry.backend.ready for entry in self._pods.values())
         if ready:
             self._failure = self._crash = None
             if not self._healthy and ready >= self.scaling.initial_scale:
                 self._healthy = True
-                self._autoscaler.want(asyncio.get_running_loop().time(), self.scaling.initial_scale)
+                self._autoscaler.record_desired(asyncio.get_running_loop().time(), self.scaling.initial_scale)
             return
         failures = (failure_of(entry.object) for entry in self._pods.values() if not entry.has_served)
         self._failure = next((failure for failure in failures if failure is not None), None)
@@ -176,7 +176,7 @@ class RevisionRuntime:
             self.throttler.fail_waiting(Unavailable(f"revision {self.name} cannot start: {self._failure[1]}"))
 
     def _timed_out(self, moment: float) -> bool:
-        return not self._healthy and moment > self._begun + self._options.progress_deadline_seconds
+        return not self._healthy and moment > self._started_at + self._options.progress_deadline_seconds
 
     # Scale
 
@@ -184,18 +184,18 @@ class RevisionRuntime:
         """Start pods for a request that found none, or fail it if they cannot start."""
         if self._failure is not None and not self.throttler.has_ready:
             asyncio.get_running_loop().call_soon(self._reject_waiting)
-        elif not any(not entry.going and not entry.draining for entry in self._pods.values()):
-            wanted = self.scaling.bounded(self.scaling.activation_scale)
-            self._autoscaler.want(asyncio.get_running_loop().time(), wanted)
-            self._scale_to(wanted)
+        elif not any(not entry.terminating and not entry.draining for entry in self._pods.values()):
+            desired = self.scaling.bounded(self.scaling.activation_scale)
+            self._autoscaler.record_desired(asyncio.get_running_loop().time(), desired)
+            self._scale_to(desired)
 
-    def _scale_to(self, wanted: int) -> None:
-        if not self._digests or self._is_going():
+    def _scale_to(self, desired: int) -> None:
+        if not self._digests or self._is_terminating():
             return
-        changed, self._wanted = wanted != self._wanted, wanted
-        present = [entry for entry in self._pods.values() if not entry.going]
+        changed, self._desired = desired != self._desired, desired
+        present = [entry for entry in self._pods.values() if not entry.terminating]
         staying = [entry for entry in present if not entry.draining]
-        missing = wanted - len(staying)
+        missing = desired - len(staying)
         if missing > 0:
             self._grow(missing, [entry for entry in present if entry.draining])
         elif missing < 0:
@@ -205,10 +205,10 @@ class RevisionRuntime:
         if changed or missing:
             self.publish()
 
-    def _is_going(self) -> bool:
+    def _is_terminating(self) -> bool:
         """Return whether the revision is in deletion. A new pod would delay that."""
         live = self._store.find(REVISION, self.namespace, self.name)
-        return live is None or is_going(live)
+        return live is None or is_terminating(live)
 
     def _grow(self, missing: int, draining: list[_Pod]) -> None:
         """Reuse draining pods, then create the missing ones."""
@@ -219,7 +219,7 @@ class RevisionRuntime:
             try:
                 self._adopt(self._store.create(POD, pod_of(self.revision, self._digests)))
             except ApiError as error:
-                # The next tick tries again; meanwhile the status tells why.
+                # The next tick retries. Meanwhile the status shows the cause.
                 self._failure = ("FailedCreate", error.message)
                 _log.warning("revision %s: no pod created: %s", self.name, error)
                 return
@@ -236,7 +236,7 @@ class RevisionRuntime:
         self.throttler.set_ready(entry.backend, False)
         with contextlib.suppress(ApiError):
             entry.object = self._store.delete(POD, self.namespace, metadata["name"], uid=metadata["uid"])
-            if not entry.going:
+            if not entry.terminating:
                 self._forget(metadata["uid"])
 
     def _adopt(self, pod: Json) -> _Pod:
@@ -248,12 +248,12 @@ class RevisionRuntime:
             self.throttler.add(entry.backend)
         return entry
 
-    def _trust(self, entry: _Pod) -> None:
+    def _end_quarantine(self, entry: _Pod) -> None:
         entry.doubted = False
         self._update_backend(entry)
 
     def _on_idle(self, entry: _Pod) -> None:
-        if entry.draining and not entry.going:
+        if entry.draining and not entry.terminating:
             self._delete(entry)
 
     def _forget(self, uid: str) -> None:

@@ -63,8 +63,8 @@ class Routes:
         self._splits[namespace, name] = Split(targets)
         for target in targets:
             if target.tag:
-                whole = Target(target.revision, 100, target.latest)
-                self._splits[namespace, f"{target.tag}-{name}"] = Split([whole])
+                tag_target = Target(target.revision, 100, target.latest)
+                self._splits[namespace, f"{target.tag}-{name}"] = Split([tag_target])
 
     def remove(self, namespace: str, name: str) -> None:
         """Remove a Service."""

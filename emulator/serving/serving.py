@@ -1,10 +1,12 @@
-"""Knative Serving of the local platform: controller, autoscaler and gateway, fed from the store's watches.
+"""Knative Serving for the local platform: controller, autoscaler and gateway.
 
-It departs from the real thing: revisions make their pods themselves (no Deployment, no PodAutoscaler
-object); no queue-proxy runs in the pods, the gateway does its work; of Configurations and Routes only those
-of Services count; `timeoutSeconds` bounds the whole exchange and holds for the waiting too; a request to a
-revision whose pods fail to start is answered with 503 at once instead of waiting; DomainMappings are
-ready at once, without a certificate.
+Differences from Knative:
+- Revisions create their pods directly, without a Deployment or a PodAutoscaler.
+- No queue-proxy runs in the pods. The gateway does its work.
+- Only the Configurations and Routes of Services are reconciled.
+- `timeoutSeconds` limits the whole exchange, including the time in the queue.
+- A request to a revision whose pods fail to start gets 503 immediately.
+- DomainMappings are ready immediately, without a certificate.
 """
 
 import asyncio
@@ -92,8 +94,8 @@ class Serving:
     def _on_revision(self, event: Event) -> None:
         address = key(event.object)
         if event.type == "DELETED":
-            if gone := self._revisions.pop(address, None):
-                gone.close()
+            if deleted := self._revisions.pop(address, None):
+                deleted.close()
         elif address not in self._revisions:
             runtime = RevisionRuntime(self._store, self._images, event.object, self._options)
             self._revisions[address] = runtime

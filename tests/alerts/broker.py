@@ -17,7 +17,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMe
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 from yarl import URL
 
-from emulator.eventing.retries import Answer, Policy, compile_policy
+from emulator.eventing.retries import Policy, Response, compile_policy
 from tests.cluster.server import Manifest, Refused, Server
 
 _AWAY = (AMQPError, ChannelInvalidStateError, OSError, Refused)
@@ -153,7 +153,7 @@ class Broker:
         policy, subscriber = compile_policy(trigger.get("delivery"), delivery), trigger["subscriber"]
         answer = await self._delivered(subscriber, headers, event.body, policy)
         with contextlib.suppress(*_AWAY):
-            if answer.is_worth_a_retry:
+            if answer.is_retryable:
                 why = {
                     "ce-knativeerrorcode": str(answer.status),
                     "ce-knativeerrordata": base64.b64encode(answer.body[:1024]).decode(),
@@ -166,16 +166,16 @@ class Broker:
 
     async def _delivered(
         self, sink: Manifest, headers: dict[str, str], body: bytes, policy: Policy
-    ) -> Answer:
+    ) -> Response:
         for attempt in range(policy.retry + 1):
             try:
                 found = await self._http.post(
                     self._url(sink), headers=headers, content=body, timeout=policy.timeout
                 )
-                answer = Answer(found.status_code, dict(found.headers), found.content)
+                answer = Response(found.status_code, dict(found.headers), found.content)
             except httpx.HTTPError as error:
-                answer = Answer(-1, {}, repr(error).encode())
-            if not answer.is_worth_a_retry or attempt == policy.retry:
+                answer = Response(-1, {}, repr(error).encode())
+            if not answer.is_retryable or attempt == policy.retry:
                 break
             await asyncio.sleep(policy.wait(attempt, None))
         return answer

@@ -27,8 +27,8 @@ def test_languages_are_found_with_their_version_or_missed_with_the_reason(tmp_pa
 
 def test_a_wanted_port_is_taken_unless_it_is_in_use_or_another_platform_has_reserved_it():
     reserved, other = ports.free_port(0), afresh(ports)
-    assert ports.free_port(reserved) == ports.or_any(reserved) == reserved
+    assert ports.free_port(reserved) == ports.preferred_or_any(reserved) == reserved
     assert (other["or_any"](reserved), other["free_port"](reserved) in (0, reserved)) == (0, False)
     with socket.create_server(("127.0.0.1", 0)) as server:
         used = server.getsockname()[1]
-        assert (ports.or_any(used), ports.free_port(used) in (0, used)) == (0, False)
+        assert (ports.preferred_or_any(used), ports.free_port(used) in (0, used)) == (0, False)

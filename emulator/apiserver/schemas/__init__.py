@@ -41,7 +41,7 @@ _SCALARS: Final[dict[str, Schema]] = {
     "any": ANY,
 }
 _FIELD: Final = re.compile(r"([^=+!]+)(\+)?(?:=([^!]+))?(!)?")
-_PLACE: Final = "#/components/schemas/"
+_REF_PREFIX: Final = "#/components/schemas/"
 
 
 @functools.cache
@@ -65,18 +65,18 @@ def root(kind: Kind) -> Schema:
 
 def field(schema: Schema, name: str) -> Schema:
     """Return the schema of a field of a struct, a map or a free-form object."""
-    return _resolved(schema.get("properties", {}).get(name) or schema.get("additionalProperties", ANY))
+    return _resolve(schema.get("properties", {}).get(name) or schema.get("additionalProperties", ANY))
 
 
 def item(schema: Schema) -> Schema:
     """Return the schema of a list's items."""
-    return _resolved(schema.get("items", ANY))
+    return _resolve(schema.get("items", ANY))
 
 
-def _resolved(schema: Schema) -> Schema:
+def _resolve(schema: Schema) -> Schema:
     if "allOf" not in schema:
         return schema
-    return structs()[schema["allOf"][0]["$ref"].removeprefix(_PLACE)] | schema
+    return structs()[schema["allOf"][0]["$ref"].removeprefix(_REF_PREFIX)] | schema
 
 
 def _struct(fields: dict[str, str]) -> Schema:
@@ -97,16 +97,16 @@ def _parse(text: str) -> Schema:
         marks, _, inner = text[1:].partition("]")
         merge, is_patched, patch_key = marks.partition(";")
         mode, _, keys = merge.partition(" ")
-        more = {
+        extensions = {
             LIST_KEYS: keys and keys.split(","),
             PATCH_STRATEGY: is_patched and "merge",
             PATCH_KEY: patch_key,
         }
         schema = {"type": "array", "items": _parse(inner), LIST_TYPE: mode or "atomic"}
-        return schema | {name: value for name, value in more.items() if value}
+        return schema | {name: value for name, value in extensions.items() if value}
     if text[0] == "{":
         mode, _, inner = text[1:].partition("}")
         is_struct = inner in _files()["types"]
         schema = _parse(inner) if is_struct else {"type": "object", "additionalProperties": _parse(inner)}
         return schema | ({MAP_TYPE: mode} if mode else {})
-    return _SCALARS.get(text) or {"allOf": [{"$ref": _PLACE + text}]}
+    return _SCALARS.get(text) or {"allOf": [{"$ref": _REF_PREFIX + text}]}

@@ -24,21 +24,21 @@ _TYPES: dict[str, tuple[type, ...]] = {
 
 
 def decode(kind: Kind, obj: Json, mode: Literal["lenient", "strict", "apply"] = "lenient") -> Json:
-    """Return the object as a new tree, with apiVersion, kind and metadata. Raises ApiError for wrong types.
+    """Return a decoded copy with apiVersion, kind and metadata. Raises ApiError for wrong types.
 
-    Unknown fields are dropped if it is lenient, else refused. Nulls and empty optional lists and maps are
-    dropped, and quantities take their canonical form; but not in custom resources and applied configurations.
+    Unknown fields are dropped in lenient mode, and rejected otherwise. Nulls and empty optional lists and
+    maps are dropped, and quantities are canonicalised, except in custom resources and applied configurations.
     """
     decoder = _Decoder(verbatim=kind.custom or mode == "apply", whole_floats=mode == "apply")
     identity = {"apiVersion": kind.api_version, "kind": kind.kind}
-    whole = identity | obj | identity | {"metadata": obj.get("metadata") or {}}
-    result: Json = decoder.decode(schemas.root(kind), whole, "")
+    document = identity | obj | identity | {"metadata": obj.get("metadata") or {}}
+    result: Json = decoder.decode(schemas.root(kind), document, "")
     if mode == "apply":
-        if problems := decoder.wrong + [f"{path}: field not declared in schema" for path in decoder.unknown]:
+        if problems := decoder.errors + [f"{path}: field not declared in schema" for path in decoder.unknown]:
             raise not_applicable(problems[0])
         return result
-    if decoder.wrong:
-        raise bad_request(f"the object cannot be handled as a {kind.kind}: {', '.join(decoder.wrong)}")
+    if decoder.errors:
+        raise bad_request(f"the object cannot be handled as a {kind.kind}: {', '.join(decoder.errors)}")
     if decoder.unknown and mode == "strict":
         texts = (f'unknown field "{path[1:]}"' for path in decoder.unknown)
         raise bad_request(f"strict decoding error: {', '.join(texts)}")
@@ -54,56 +54,62 @@ class _Decoder:
         self._verbatim = verbatim
         self._whole_floats = whole_floats
         self.unknown: list[str] = []
-        self.wrong: list[str] = []
+        self.errors: list[str] = []
 
     def decode(self, schema: Schema, value: Any, path: str) -> Any:
-        wanted = schema.get("type") or schema.get("format")
-        if wanted is None:
+        expected = schema.get("type") or schema.get("format")
+        if expected is None:
             return copy.deepcopy(value)
-        if wanted == "integer" and self._whole_floats and isinstance(value, float) and value.is_integer():
+        if expected == "integer" and self._whole_floats and isinstance(value, float) and value.is_integer():
             return int(value)
-        if type(value) not in _TYPES[wanted]:
-            return self._refuse(path, f"expected {wanted}, got {value!r:.40}")
+        if type(value) not in _TYPES[expected]:
+            return self._record_error(path, f"expected {expected}, got {value!r:.40}")
         if "properties" in schema:
             return self._struct(schema, value, path)
-        if wanted == "array":
+        if expected == "array":
             items = schemas.item(schema)
             return [self.decode(items, item, f"{path}[{index}]") for index, item in enumerate(value)]
-        if wanted == "object":  # Go decodes a null in a map of strings as an empty string.
+        if expected == "object":  # Go decodes a null in a map of strings as an empty string.
             items = schemas.field(schema, "")
             return {
-                key: self.decode(items, "" if one is None else one, f"{path}.{key}")
-                for key, one in value.items()
+                key: self.decode(items, "" if item is None else item, f"{path}.{key}")
+                for key, item in value.items()
             }
-        if wanted == "quantity" and not self._verbatim:
-            return quantities.canonical(value) or self._refuse(path, f"{value!r:.40} is not a valid quantity")
+        if expected == "quantity" and not self._verbatim:
+            return quantities.canonical(value) or self._record_error(
+                path, f"{value!r:.40} is not a valid quantity"
+            )
         return self._bytes(value, path) if schema.get("format") == "byte" else value
 
     def _struct(self, schema: Schema, value: Json, path: str) -> Json:
-        result, known = {}, schema["properties"]
+        result, properties = {}, schema["properties"]
         zeros: Json = (
-            {} if self._verbatim else {key: {} for key, one in known.items() if one.get("default") == {}}
+            {}
+            if self._verbatim
+            else {key: {} for key, field_schema in properties.items() if field_schema.get("default") == {}}
         )
-        for key, given in (zeros | {key: one for key, one in value.items() if one is not None}).items():
-            if key not in known and not schema.get(schemas.OPEN):
+        for key, field_value in (
+            zeros | {key: field_value for key, field_value in value.items() if field_value is not None}
+        ).items():
+            if key not in properties and not schema.get(schemas.OPEN):
                 self.unknown.append(f"{path}.{key}")
-            elif self._verbatim or not _vanishes(schema, key, given):
-                result[key] = self.decode(schemas.field(schema, key), given, f"{path}.{key}")
+            elif self._verbatim or not _is_omitted(schema, key, field_value):
+                result[key] = self.decode(schemas.field(schema, key), field_value, f"{path}.{key}")
         return result
 
     def _bytes(self, text: str, path: str) -> Any:
         try:
             return base64.b64encode(base64.b64decode("".join(text.split()), validate=True)).decode()
         except (binascii.Error, ValueError):
-            return self._refuse(path, "illegal base64 data")
+            return self._record_error(path, "illegal base64 data")
 
-    def _refuse(self, path: str, problem: str) -> Any:
-        self.wrong.append(f"{path}: {problem}")
+    def _record_error(self, path: str, problem: str) -> Any:
+        self.errors.append(f"{path}: {problem}")
 
 
-def _vanishes(struct: Schema, key: str, value: Any) -> bool:
-    """Return whether Go leaves an empty field out. Of strings only a variable's value is in common use."""
+def _is_omitted(struct: Schema, key: str, value: Any) -> bool:
+    """Return whether Go omits an empty field. The only common empty string is a variable's value."""
     if value == "":
         return key == "value" and "valueFrom" in struct["properties"]
-    wanted = struct["properties"].get(key, {}).get("type")
-    return (wanted, value) in (("array", []), ("object", {})) and key not in struct.get("required", ())
+    expected = struct["properties"].get(key, {}).get("type")
+    return (expected, value) in (("array", []), ("object", {})) and key not in struct.get("required", ())

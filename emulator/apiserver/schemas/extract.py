@@ -48,20 +48,22 @@ def main() -> None:
 
 def fetch(root: str) -> dict[str, Any]:
     """Return the OpenAPI v3 document of one group and version, such as `/apis/batch/v1`."""
-    answer = subprocess.run(
+    process = subprocess.run(
         ["kubectl", "get", "--raw", f"/openapi/v3{root}"], capture_output=True, check=True
     )
-    document: dict[str, Any] = json.loads(answer.stdout)
+    document: dict[str, Any] = json.loads(process.stdout)
     return document
 
 
 def schema_name(schemas: dict[str, Any], kind: Kind) -> str:
     """Return the name of the schema of a kind."""
-    wanted = {"group": kind.group, "version": kind.version, "kind": kind.kind}
-    found = [
-        name for name, schema in schemas.items() if schema.get("x-kubernetes-group-version-kind") == [wanted]
+    identity = {"group": kind.group, "version": kind.version, "kind": kind.kind}
+    matches = [
+        name
+        for name, schema in schemas.items()
+        if schema.get("x-kubernetes-group-version-kind") == [identity]
     ]
-    return found[0]
+    return matches[0]
 
 
 def collect(schemas: dict[str, Any], name: str, types: dict[str, dict[str, str]]) -> None:

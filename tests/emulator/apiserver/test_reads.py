@@ -61,7 +61,7 @@ def test_a_watch_ends_when_its_time_is_up(api):
 
 
 def test_a_watch_ends_with_a_410_its_client_or_its_server(pool, monkeypatch):
-    monkeypatch.setattr(etcd, "HISTORY", 1)
+    monkeypatch.setattr(etcd, "MAX_HISTORY", 1)
     with local_server() as running:
         api = Api(running.server.url, running.server.tokens.admin_token, pool, "default")
         first, *_ = (api.post("configmaps", configmap(name)).version for name in "abc")

@@ -30,7 +30,7 @@ def base_image(builder, language):
         pytest.skip(why)
     if language == "go":
         fill_go_cache()
-    found = installed_languages.found()[language]
+    found = installed_languages.installed()[language]
     digest = builder.images.register_builtin(found.images[0], programs_image(found.folder, found.env))
     for reference in found.images[1:]:
         builder.images.tag(reference, digest)

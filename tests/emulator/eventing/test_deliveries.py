@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from emulator.addresses import BROKER, Addresses
-from emulator.eventing.retries import Answer, Policy, PolicyError, compile_policy
+from emulator.eventing.retries import Policy, PolicyError, Response, compile_policy
 from local.settings import dead_letter_environment
 from tests.emulator.eventing.conftest import NS, binary
 from tests.rabbitmq.sinks import Sink
@@ -134,7 +134,7 @@ async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_
 )
 def test_waits_grow_as_the_policy_says_and_retry_after_only_stretches_them(spec, status, asked, waits):
     policy = compile_policy({"backoffPolicy": "exponential", "backoffDelay": "PT1S"} | spec, None)
-    wish = Answer(status, {"retry-after": asked}, b"").retry_after(datetime(2026, 1, 1, tzinfo=UTC))
+    wish = Response(status, {"retry-after": asked}, b"").retry_after(datetime(2026, 1, 1, tzinfo=UTC))
     assert [policy.wait(attempt, wish) for attempt in range(4)] == waits
 
 

@@ -207,7 +207,7 @@ async def test_ports_are_mapped_where_pods_would_meet_somebody(tmp_path, own, pr
 
 
 async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(world, monkeypatch):
-    monkeypatch.setattr(closed_connections, "_FIRST_SECONDS", 0.02)
+    monkeypatch.setattr(closed_connections, "_INITIAL_POLL_SECONDS", 0.02)
     with socket.create_server(("127.0.0.1", 0)) as broker, socket.create_server(("127.0.0.1", 0)) as database:
         allowed, closed = broker.getsockname(), database.getsockname()
         script = (

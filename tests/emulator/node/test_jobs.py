@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from emulator.apiserver.kinds import JOB
-from emulator.node.job_rules import Gone, plan
+from emulator.node.job_rules import DeletedPods, plan
 from tests.emulator.node.world import NS, alive, until
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -85,7 +85,9 @@ def pod(phase, code=1, disrupted=False, **metadata):
 def decide(spec, pods, seconds, gone=None, status=None):
     status = {"startTime": START.isoformat()} if status is None else status
     job = {"metadata": {}, "spec": spec, "status": status}
-    return plan(job, pods, gone or Gone(), START + timedelta(seconds=seconds), backoff_seconds=(10, 360))
+    return plan(
+        job, pods, gone or DeletedPods(), START + timedelta(seconds=seconds), backoff_seconds=(10, 360)
+    )
 
 
 def in_words(decided):
@@ -122,9 +124,9 @@ GOING = pod("Running", deletionTimestamp="1")
     ],
 )
 def test_a_jobs_next_step_is_the_same_whether_failed_pods_are_there_or_gone(spec, pods, seconds, expected):
-    gone, others = Gone(), [one for one in pods if one["status"]["phase"] != "Failed"]
+    gone, others = DeletedPods(), [one for one in pods if one["status"]["phase"] != "Failed"]
     for one in pods[len(others) :]:
-        gone = gone.adding(one)
+        gone = gone.with_pod(one)
     assert in_words(decide(spec, pods, seconds)) == in_words(decide(spec, others, seconds, gone)) == expected
 
 
@@ -132,7 +134,7 @@ def test_a_job_remembers_its_start_its_failure_and_its_end():
     spec = {"activeDeadlineSeconds": 60, "ttlSecondsAfterFinished": 100}
     begun = decide(spec, [], 5, status={}).status
     failing = decide(spec, [RUNNING], 65, status=begun).status
-    failed = decide({}, [], 70, Gone(failed=1), failing).status
+    failed = decide({}, [], 70, DeletedPods(failed=1), failing).status
     assert (begun["startTime"], begun["active"], failed["failed"]) == ("2026-01-01T00:00:05Z", 1, 1)
     assert in_words(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
     assert decide(spec, [], 170, status=failed).remove
