@@ -27,8 +27,8 @@ from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.stack import Stack
 from engine.cli import terminal
-from engine.cli.main import MODULE, own_command, reported
-from engine.cli.session import Given, Session
+from engine.cli.main import MODULE, command_name, report_error
+from engine.cli.session import GlobalFlags, Session
 from kubernetes_client.kubeconfig import ConfigError, connect
 from kubernetes_client.rest import ApiError, Client, Unreachable
 
@@ -59,7 +59,7 @@ _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Fin
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run all checks. Return 0 only if the cluster meets the stack's requirements."""
-    program = own_command(os.environ)
+    program = command_name(os.environ)
     args = _build_parser("python -m doctor" if program == MODULE else f"{program} doctor").parse_args(argv)
     console = terminal.connect(os.environ, color="auto", non_interactive=False)
     try:
@@ -71,7 +71,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             ]
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
-        return int(reported(error, console, verbose=False))
+        return int(report_error(error, console, verbose=False))
     if args.json:
         console.say(json.dumps([dataclasses.asdict(finding) for finding in findings], indent=2))
     else:
@@ -117,7 +117,7 @@ def _format_findings(findings: Sequence[Finding]) -> Iterator[Text]:
 
 
 def _create_session(args: argparse.Namespace, console: terminal.Terminal) -> Session:
-    selection = Given(stack=args.stack, config_file=args.config_file)
+    selection = GlobalFlags(stack=args.stack, config_file=args.config_file)
     return Session(Path(args.cwd).expanduser().absolute(), selection, os.environ, console, {})
 
 

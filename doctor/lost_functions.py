@@ -30,8 +30,8 @@ from doctor.cluster import Manifest
 from doctor.stack import Stack
 from engine import EngineError
 from engine.cli import terminal
-from engine.cli.main import reported
-from engine.cli.session import Given, Session
+from engine.cli.main import report_error
+from engine.cli.session import GlobalFlags, Session
 from service.rest.functions import shown
 from service.settings import read
 
@@ -42,14 +42,14 @@ def main() -> int:
     """Print the plans for the functions of the selected stack in this folder."""
     console = terminal.connect(os.environ, color="auto", non_interactive=True)
     try:
-        stack = Stack(Session(Path.cwd(), Given(stack="", config_file=""), os.environ, console, {}))
+        stack = Stack(Session(Path.cwd(), GlobalFlags(stack="", config_file=""), os.environ, console, {}))
         restore_plans = list(plan_restores(load_settings(stack.manifests())))
     except PlatformError as error:
         cause = f": {error.__cause__}" if error.__cause__ else ""
-        return int(reported(EngineError(f"{error.message}{cause}"), console, verbose=False))
+        return int(report_error(EngineError(f"{error.message}{cause}"), console, verbose=False))
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
-        return int(reported(error, console, verbose=False))
+        return int(report_error(error, console, verbose=False))
     sys.stdout.write(json.dumps(restore_plans))
     return 0
 

@@ -41,7 +41,7 @@ class Stack:
         program = ProjectProgram(project.folder / project.main)
         config = self._configuration
         # With an empty temporary state, the preview creates every object.
-        with tempfile.TemporaryDirectory() as state, program.surroundings():
+        with tempfile.TemporaryDirectory() as state, program.isolated():
             planned = Engine(FileBackend(state), providers.factories()).preview(
                 self.session.stack, program, config=config.plain, secret_config=config.secret
             )

@@ -71,11 +71,11 @@ class Engine(Stacks):
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        """Run the program and bring the stack to the wanted state. The stack is created if it does not exist.
+        """Run the program and bring the stack to the desired state, creating the stack if necessary.
 
-        `expect` is a version from `outputs`: if the state has another one, StackMoved is raised and nothing
-        is changed. Raises ConcurrentUpdateError if the stack is locked, and UpdateFailed if the update
-        failed.
+        `expect` is a version from `outputs`. If the state has another version, StackMoved is raised and
+        nothing changes. Raises ConcurrentUpdateError if the stack is locked, and UpdateFailed if the update
+        fails.
         """
         if options.preview_only:
             raise EngineError(
@@ -186,10 +186,10 @@ class Engine(Stacks):
         self, stack: StackRef, data: bytes | None, request: Request, *, expect: str | None, preview: bool
     ) -> Operation:
         document = checkpoint.EMPTY if data is None else checkpoint.parse(data)
-        checkpoint.refuse_unmanaged(document)
-        present = version_of(data) if data is not None and document.deployed else ABSENT
-        if expect is not None and expect != present:
-            raise StackMoved(expected=expect, present=present)
+        checkpoint.reject_unmanaged(document)
+        current = version_of(data) if data is not None and document.deployed else ABSENT
+        if expect is not None and expect != current:
+            raise StackMoved(expected=expect, present=current)
         return Operation(
             stack,
             data,

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-PATIENCE_SECONDS: Final = 5.0
+GRACE_SECONDS: Final = 5.0
 """Seconds that a canceled program may continue after its last provider call."""
 
-_LOOK_SECONDS: Final = 0.05
+_POLL_SECONDS: Final = 0.05
 """Seconds between checks of a canceled operation, because the end of its last call is not signalled."""
 
 
@@ -89,7 +89,7 @@ class Supervision:
         self._ended = False
         self._error: BaseException | None = None
 
-    def carry_out(
+    def run(
         self, work: Callable[[], None], *, cancel: Callable[[], None], abandon: Callable[[], None]
     ) -> None:
         """Run the work, and raise its error.
@@ -125,13 +125,13 @@ class Supervision:
 
     def _wait(self) -> None:
         """Wait until the work has ended or must be abandoned."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + GRACE_SECONDS
         while not (self._ended or self._cancellation.terminated):
             if self._calling():
-                deadline = time.monotonic() + PATIENCE_SECONDS
+                deadline = time.monotonic() + GRACE_SECONDS
             elif time.monotonic() > deadline:
                 return
             try:
-                self._inbox.get(timeout=_LOOK_SECONDS)
+                self._inbox.get(timeout=_POLL_SECONDS)
             except queue.Empty:
                 continue

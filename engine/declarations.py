@@ -1,4 +1,4 @@
-"""Programs that also say as data what they declare: resources and outputs that are known before they run."""
+"""Programs that also describe their resources and outputs as data, known before they run."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -36,7 +36,7 @@ class DeclaredProgram:
     """An inline program together with what it declares."""
 
     program: Callable[[], object]
-    """Declares the same with Pulumi's SDK. This is what engines run."""
+    """Declares the same resources with Pulumi's SDK. Engines run this function."""
     components: tuple[Component, ...]
     outputs: Mapping[str, str]
     """The stack's outputs, known once all resources exist."""

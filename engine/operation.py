@@ -13,7 +13,7 @@ from pulumi import RunError
 
 from engine.cancellation import Supervision
 from engine.deployment.callbacks import Callbacks
-from engine.deployment.default_providers import BUILTIN, refuse_unserved
+from engine.deployment.default_providers import BUILTIN, reject_unsupported_keys
 from engine.deployment.deletions import Deletions
 from engine.deployment.hooks import Hooks
 from engine.deployment.invokes import Invokes
@@ -45,7 +45,7 @@ from engine.state.snapshot import Snapshot
 from state_storage.stack_files import ABSENT, Storage, version_of
 from state_storage.stack_names import StackRef
 
-_Wanted = TypeVar("_Wanted")
+_Argument = TypeVar("_Argument")
 
 _UNSUPPORTED_BY_CLI = "The Pulumi CLI does not support"
 """The SDK's message for a feature that the engine did not announce."""
@@ -89,8 +89,8 @@ class Operation:
             options=request.options,
         )
         self._targets = Targets(request.options)
-        chosen = self._targets.limited or self._targets.replaced
-        self._recorded = frozenset(state.urn for state in snapshot.resources if chosen)
+        has_selection = self._targets.limited or self._targets.replaced
+        self._recorded = frozenset(state.urn for state in snapshot.resources if has_selection)
         builtin = Builtin(stack, reader, self.journal.new)
         self._providers = Providers({BUILTIN: lambda: builtin, **factories}, self.journal.provider)
         self._callbacks = Callbacks()
@@ -123,43 +123,43 @@ class Operation:
         return version_of(self.data) if self.data is not None and self.journal.deployed else ABSENT
 
     def update(self, inline_program: Callable[[], object]) -> None:
-        """Run the program and bring every resource to its wanted state. Raises UpdateFailed."""
-        with self._chronicle("update"):
-            self._attend(self._update, inline_program)
+        """Run the program and bring every resource to its desired state. Raises UpdateFailed."""
+        with self._reporter("update"):
+            self._run_supervised(self._update, inline_program)
 
     def destroy(self, inline_program: Callable[[], object] | None = None) -> None:
         """Delete every recorded resource. Raises UpdateFailed if one is left.
 
         A program is run first, because it may set options and hooks of the recorded resources.
         """
-        with self._chronicle("destroy"):
-            self._attend(self._destroy, inline_program)
+        with self._reporter("destroy"):
+            self._run_supervised(self._destroy, inline_program)
 
     def refresh(self, *, clear_pending_creates: bool) -> None:
         """Record the state that the providers read. Raises UpdateFailed if one of them failed."""
-        with self._chronicle("refresh"):
-            self._attend(self._refresh, clear_pending_creates)
+        with self._reporter("refresh"):
+            self._run_supervised(self._refresh, clear_pending_creates)
 
     def _update(self, inline_program: Callable[[], object]) -> None:
-        refuse_unserved(self._request.all_config)
-        self._settle()
-        self._refresh_first(renews=True)
-        self._refuse_unknown(self._targets.replaced)
+        reject_unsupported_keys(self._request.all_config)
+        self._resolve_pending_operations()
+        self._refresh_first(recreate_terminating=True)
+        self._reject_unknown_urns(self._targets.replaced)
         if self.run.stopped:
             return
         registrar = self._registrar()
         deletions = self._deletions()
 
         def finish() -> None:
-            self._refuse_unknown(self._targets.named, registrar.claimed, stop=False)
-            deletions.carry_out(registrar.claimed, registrar.lost)
+            self._reject_unknown_urns(self._targets.named, registrar.claimed, stop=False)
+            deletions.delete_unregistered(registrar.claimed, registrar.failed_urns)
 
         monitor = self._monitor(registrar, finish)
         self._run_program(inline_program, monitor)
         self._store_outputs(monitor.stack_outputs)
 
     def _destroy(self, inline_program: Callable[[], object] | None) -> None:
-        self._refuse_unknown(self._targets.named)
+        self._reject_unknown_urns(self._targets.named)
         if not self.run.stopped:
             self._adopt_created()
             self._refresh_first()
@@ -167,40 +167,40 @@ class Operation:
             return
         deletions = self._deletions()
         if inline_program is None:
-            deletions.carry_out()
+            deletions.delete_unregistered()
             return
 
         def finish() -> None:
             self.journal.rebase()
-            deletions.carry_out()
+            deletions.delete_unregistered()
 
         self._run_program(inline_program, self._monitor(self._registrar(destroying=True), finish))
 
     def _refresh(self, clear_pending_creates: bool) -> None:
         if clear_pending_creates:
-            self.journal.forget_pending_creates()
+            self.journal.clear_pending_creates()
         warn_of_pending_creates(self.run)
-        self._refuse_unknown(self._targets.named)
-        self._refuse_unknown(self._targets.excluded)
+        self._reject_unknown_urns(self._targets.named)
+        self._reject_unknown_urns(self._targets.excluded)
         if not self.run.stopped:
-            self._refreshing(alone=True).carry_out()
+            self._refresher(standalone=True).refresh_all()
 
-    def _chronicle(self, kind: str) -> UpdateReporter:
-        record = None if self._storage is None else self._keep_history
+    def _reporter(self, kind: str) -> UpdateReporter:
+        record = None if self._storage is None else self._record_history
         return UpdateReporter(self.run, self._request, kind, secrets=self._secrets, record=record)
 
-    def _attend(self, work: Callable[[_Wanted], None], wanted: _Wanted) -> None:
+    def _run_supervised(self, work: Callable[[_Argument], None], argument: _Argument) -> None:
         """Run `work`, under supervision if the operation can be cancelled."""
         if not self._targets.limited:
-            self._providers.refuse_unsupported(entry.state for entry in self.journal.entries())
+            self._providers.reject_unsupported(entry.state for entry in self.journal.entries())
         cancellation = self._request.options.cancellation
         if cancellation is None:
-            work(wanted)
+            work(argument)
         elif cancellation.cancelled:
             self.run.cancel()
         else:
-            Supervision(cancellation, self._workers.run, lambda: self.journal.calling).carry_out(
-                partial(work, wanted), cancel=self._cancel, abandon=self._abandon
+            Supervision(cancellation, self._workers.run, lambda: self.journal.has_pending_calls).run(
+                partial(work, argument), cancel=self._cancel, abandon=self._abandon
             )
 
     def _cancel(self) -> None:
@@ -234,20 +234,27 @@ class Operation:
     def _deletions(self) -> Deletions:
         return Deletions(self.run, self._steps, self._workers, self._targets)
 
-    def _refresh_first(self, *, renews: bool = False) -> None:
+    def _refresh_first(self, *, recreate_terminating: bool = False) -> None:
         if self._request.options.refresh:
-            self._refreshing(renews=renews).carry_out()
+            self._refresher(recreate_terminating=recreate_terminating).refresh_all()
 
-    def _refreshing(self, *, alone: bool = False, renews: bool = False) -> Refresh:
-        return Refresh(self.run, self._steps, self._workers, self._targets, alone=alone, renews=renews)
+    def _refresher(self, *, standalone: bool = False, recreate_terminating: bool = False) -> Refresh:
+        return Refresh(
+            self.run,
+            self._steps,
+            self._workers,
+            self._targets,
+            standalone=standalone,
+            recreate_terminating=recreate_terminating,
+        )
 
-    def _refuse_unknown(
-        self, named: Patterns, registered: frozenset[str] = frozenset(), *, stop: bool = True
+    def _reject_unknown_urns(
+        self, patterns: Patterns, registered: frozenset[str] = frozenset(), *, stop: bool = True
     ) -> None:
         """Report an error for each given URN that no resource has."""
-        if not named:
+        if not patterns:
             return
-        for urn in named.unknown(registered | self._recorded):
+        for urn in patterns.unknown(registered | self._recorded):
             self.run.fail(unknown_target(urn), stop=stop)
 
     def _run_program(self, inline_program: Callable[[], object], monitor: Monitor) -> None:
@@ -268,7 +275,7 @@ class Operation:
         except RunError as error:
             if not self.run.failed:  # otherwise the engine itself ended the program
                 self.run.fail(str(error), cause=error)
-        # The program is the user's code: any exception of it is a failed operation, not an engine error.
+        # The program is user code, so any exception from it is a failed operation, not an engine error.
         except Exception as error:
             if not self.run.failed:
                 self.run.fail(_program_error(error), cause=error)
@@ -282,15 +289,15 @@ class Operation:
             return
         if outputs is not None:
             # After a failure, outputs that the program did not reach keep their old values.
-            kept = state.outputs if self.run.failed else {}
-            state = self.journal.amend(urn, outputs={**kept, **outputs})
+            old_outputs = state.outputs if self.run.failed else {}
+            state = self.journal.amend(urn, outputs={**old_outputs, **outputs})
         self._events.outputs(state)
 
-    def _settle(self) -> None:
-        """Find out the result of provider calls that an earlier run started and did not finish."""
+    def _resolve_pending_operations(self) -> None:
+        """Determine the result of provider calls that an earlier run started and did not finish."""
         self._adopt_created()
         warn_of_pending_creates(self.run)
-        self._refreshing().settle(self.journal.interrupted)
+        self._refresher().resolve_interrupted_operations(self.journal.interrupted)
 
     def _adopt_created(self) -> None:
         Recovery(self.run, self._steps, self._targets).adopt_created()
@@ -301,7 +308,7 @@ class Operation:
         self._storage.save(self._stack, data, forced=forced)
         self.data = data
 
-    def _keep_history(self, entry: dict[str, Any]) -> None:
+    def _record_history(self, entry: dict[str, Any]) -> None:
         if self._storage is not None and self.data is not None:
             self._storage.record(self._stack, entry, self.data)
 

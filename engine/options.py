@@ -24,7 +24,7 @@ class Options:
     exclude_dependents: bool = False
     """Leave resources that depend on excluded ones unchanged too."""
     replace: tuple[str, ...] = ()
-    """Replace these resources even if nothing differs. Name them as targets too, to change nothing else."""
+    """Replace these resources even if nothing differs. Also list them as targets to change nothing else."""
     preview_first: bool = False
     """For `up`: run a preview first, and change nothing if it fails."""
     preview_only: bool = False

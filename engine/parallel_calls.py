@@ -1,6 +1,7 @@
-"""How many provider calls run at the same time: while one only waits, others may run in its place.
+"""Limits concurrent provider calls. A call that only waits gives its slot to another call.
 
-A context variable holds who makes room, so that a provider needs no reference to the engine.
+A context variable holds the function that releases the slot, so that a provider needs no reference to the
+engine.
 """
 
 from collections.abc import Callable, Iterator
@@ -9,26 +10,26 @@ from contextvars import ContextVar
 from typing import Final
 
 PARALLEL_CALLS: Final = 16
-"""Provider calls of one operation at the same time, unless `--parallel` says otherwise."""
+"""Default number of concurrent provider calls in one operation. `--parallel` overrides it."""
 
-MOST_WAITS: Final = 128
-"""Deletions that may wait beside those that the limit of parallel calls allows: each holds a thread."""
+MAX_WAITING_DELETIONS: Final = 128
+"""Deletions that may wait in addition to the limit of parallel calls. Each one holds a thread."""
 
-Room = Callable[[], AbstractContextManager[None]]
+SlotReleaser = Callable[[], AbstractContextManager[None]]
 
-_room: ContextVar[Room] = ContextVar("room", default=nullcontext)
+_slot_releaser: ContextVar[SlotReleaser] = ContextVar("room", default=nullcontext)
 
 
 @contextmanager
-def in_room(room: Room) -> Iterator[None]:
-    """Have each wait of this thread inside the block take place in a `room()`."""
-    token = _room.set(room)
+def using_slot_releaser(release_slot: SlotReleaser) -> Iterator[None]:
+    """Make each `waiting()` block of this thread run inside `release_slot()`."""
+    token = _slot_releaser.set(release_slot)
     try:
         yield
     finally:
-        _room.reset(token)
+        _slot_releaser.reset(token)
 
 
 def waiting() -> AbstractContextManager[None]:
-    """Let other calls run during the block, which only waits. Without effect where nobody makes room."""
-    return _room.get()()
+    """Let other calls run during a block that only waits. Has no effect without a slot releaser."""
+    return _slot_releaser.get()()

@@ -1,7 +1,7 @@
 """The operations on stacks, independent of the engine that runs them.
 
-`engine.Engine` runs them in this process, the Automation API adapter by Pulumi's CLI. Both use the same
-states, so that either can continue a stack of the other. One contract suite (tests/contract) tests both.
+`engine.Engine` runs them in this process. The Automation API adapter runs them with Pulumi's CLI. Both use
+the same states, so either can continue a stack of the other. One contract suite (tests/contract) tests both.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -101,9 +101,9 @@ class StackEngine(Protocol):
         """Create an empty stack. Raises StackAlreadyExists."""
 
     def remove(self, stack: StackRef, force: bool = False) -> None:
-        """Delete the stack and its history. With resources left this needs `force`.
+        """Delete the stack and its history. Requires `force` if the stack has resources.
 
-        Raises StackNotFound, EngineError for a stack with resources, ConcurrentUpdateError.
+        Raises StackNotFound, ConcurrentUpdateError, and EngineError for a stack with resources.
         """
 
     def rename(self, stack: StackRef, new: StackRef) -> None:

@@ -106,10 +106,10 @@ class CreateResult:
 
 @dataclass(frozen=True, kw_only=True)
 class ReadResult:
-    """The present state of a resource. `id` is None if it does not exist any more.
+    """The current state of a resource. `id` is None if it no longer exists.
 
-    Without `inputs` the recorded ones stay. `reasons` explain why the resource is not ready or incomplete.
-    They are recorded as its initErrors.
+    Without `inputs`, the recorded inputs are kept. `reasons` explain why the resource is not ready or
+    incomplete. They are recorded as its initErrors.
     """
 
     id: str | None
@@ -135,7 +135,7 @@ class ResourceGone(ProviderError):
 
 
 class OutcomeUnknown(Exception):
-    """A create or update got no response, so that it may have taken effect. It is recorded as pending."""
+    """A create or update got no response, so it may have taken effect. It is recorded as pending."""
 
 
 class OwnerUnknown(ProviderError):
@@ -228,7 +228,7 @@ class Provider(Protocol):
         outputs: Properties,
         timeout: float | None = None,
     ) -> ReadResult:
-        """Read the present state. `inputs` and `outputs` are empty on import. `timeout` is in seconds."""
+        """Read the current state. `inputs` and `outputs` are empty on import. `timeout` is in seconds."""
 
     def invoke(self, token: str, args: Properties) -> Properties:
         """Call a provider function. Raises InvokeRefused for bad arguments, ProviderError otherwise."""
@@ -263,8 +263,8 @@ def without_creation_id(inputs: Properties) -> Properties:
 
 
 @runtime_checkable
-class KnowsLeaving(Provider, Protocol):
-    """A provider whose resources exist for a while after somebody has asked for their deletion."""
+class DetectsTerminating(Provider, Protocol):
+    """A provider whose resources continue to exist for a while after their deletion is requested."""
 
     def is_leaving(self, outputs: Properties) -> bool:
         """Return whether a resource that was just read is being deleted. Raises ProviderError."""
@@ -275,7 +275,7 @@ class Cancelable(Provider, Protocol):
     """A provider that can abort its calls."""
 
     def cancel(self) -> None:
-        """Abort the calls in progress. They end soon, with an error or in part.
+        """Abort the calls in progress. They end soon, with an error or a partial result.
 
         Called once, from any thread. Must not wait for the calls.
         """

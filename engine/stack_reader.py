@@ -34,8 +34,8 @@ class StackReader:
 
     def decoded_outputs(self, document: Document) -> Properties:
         """Return the outputs in a checkpoint without decoding the rest."""
-        found = (raw for raw in document.resources if raw.get("type") == urns.STACK_TYPE)
-        raw: Properties = next(found, {}).get("outputs") or {}
+        stack_resources = (raw for raw in document.resources if raw.get("type") == urns.STACK_TYPE)
+        raw: Properties = next(stack_resources, {}).get("outputs") or {}
         return Codec(self._secrets(document.salt)).value(raw) if document.special else raw
 
     def _document(self, stack: StackRef) -> Document:

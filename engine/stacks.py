@@ -30,7 +30,7 @@ from state_storage.older_backends import with_replace
 from state_storage.stack_files import ABSENT, PULUMI_DEFAULTS, Storage, StorageOptions, version_of
 from state_storage.stack_names import StackRef
 
-_READERS: Final = 16
+_MAX_CONCURRENT_READS: Final = 16
 """Maximum number of checkpoints that are read concurrently."""
 
 
@@ -52,7 +52,7 @@ class Stacks:
         self._storage = Storage(with_replace(backend), options)
         self._reader = StackReader(self._storage, self._secrets)
         self._passphrase = passphrase
-        self._turns = StackMutexes()
+        self._mutexes = StackMutexes()
         self._fresh_salt = salt
         self._salt_lock = threading.Lock()
 
@@ -65,10 +65,10 @@ class Stacks:
             self._storage.save(stack, codec.encode(stack.full_name, Snapshot()))
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
-        """Rename the stack, or move it to another project, with its history. Backups stay.
+        """Rename the stack, or move it to another project, with its history. Backups are not moved.
 
         Rewrites every URN of the stack in the state. Raises StackNotFound and StackAlreadyExists. After a
-        crash the stack still has its old name, and the renaming can be repeated.
+        crash the stack still has its old name, and the rename can be repeated.
         """
         if stack == new:
             raise _already_exists(new)
@@ -76,16 +76,16 @@ class Stacks:
             document = checkpoint.loads(self._existing(stack))
             checkpoint.parse_document(document)
             renamed = renaming.rename(document, stack, new)
-            present = self._storage.load(new)
-            if present is not None and not _is_cut_off_rename(checkpoint.loads(present), renamed):
+            existing = self._storage.load(new)
+            if existing is not None and not _is_interrupted_rename(checkpoint.loads(existing), renamed):
                 raise _already_exists(new)
             self._move_files(stack, new, _compact(renamed))
 
     def _move_files(self, old: StackRef, new: StackRef, data: bytes) -> None:
         """Write `data` as the checkpoint of `new`, and move history and tags there. Both must be locked.
 
-        The old checkpoint is deleted only after the new one is on the disk, so that an interrupted renaming
-        can be repeated.
+        The old checkpoint is deleted only after the new one is on disk, so that an interrupted rename can be
+        repeated.
         """
         backend = self._storage.backend
         self._storage.save(new, data)
@@ -102,14 +102,14 @@ class Stacks:
     def remove(self, stack: StackRef, force: bool = False, *, remove_backups: bool = False) -> None:
         """Delete the stack and its history, and with `remove_backups` every copy of its checkpoints.
 
-        With resources left this needs `force`. The real resources stay unchanged.
+        Requires `force` if the stack has resources. The real resources are not changed.
         """
         with self._locked(stack):
             resources = checkpoint.parse(self._existing(stack)).resources
-            left = [raw["urn"] for raw in resources]
-            if left and not force and [raw.get("type") for raw in resources] != [urns.STACK_TYPE]:
+            remaining_urns = [raw["urn"] for raw in resources]
+            if remaining_urns and not force and [raw.get("type") for raw in resources] != [urns.STACK_TYPE]:
                 raise EngineError(
-                    f"{stack} still has {len(left)} resource(s), such as {left[-1]}; destroy it first, or "
+                    f"{stack} still has {len(remaining_urns)} resource(s), such as {remaining_urns[-1]}; destroy it first, or "
                     "force the removal"
                 )
             self._storage.remove(stack, backups=remove_backups)
@@ -139,14 +139,14 @@ class Stacks:
             for name in {ref.project for ref in refs}
             for stack in self._storage.locked_stacks(name)
         }
-        with ThreadPoolExecutor(_READERS) as pool:
+        with ThreadPoolExecutor(_MAX_CONCURRENT_READS) as pool:
             states = list(pool.map(self._storage.load, refs))
-        found = []
+        summaries = []
         for ref, data in zip(refs, states, strict=True):
-            if data is not None:  # else it was removed meanwhile
+            if data is not None:  # None if it was removed in the meantime
                 with self._storage.named(ref):
-                    found.append(_summary(ref, data, ref in locked))
-        return found
+                    summaries.append(_summary(ref, data, ref in locked))
+        return summaries
 
     def check(self) -> None:
         """Check with one cheap request that the backend can be read. Raises BackendError."""
@@ -189,7 +189,9 @@ class Stacks:
         deployment = (document.get("checkpoint") or {}).get("latest") or {}
         if show_secrets:
             secrets = self._secrets(parsed.salt)
-            deployment = encryption.change_secrets(deployment, lambda secret: _revealed(secret, secrets))
+            deployment = encryption.change_secrets(
+                deployment, lambda secret: _decrypt_secret(secret, secrets)
+            )
         return {"version": document["version"], **features, "deployment": deployment}
 
     def import_deployment(
@@ -205,10 +207,10 @@ class Stacks:
             raise CheckpointRefused("the file has no deployment; use a file written by `stack export`")
         codec = Codec(self._secrets(document.salt))
         snapshot = codec.decode(document, verify=False)
-        dangers = _dangers(stack, snapshot)
-        if dangers and not force:
+        risks = _import_risks(stack, snapshot)
+        if risks and not force:
             raise CheckpointRefused(
-                f"{'; '.join(dangers)}. Importing this could be dangerous; force the import to proceed anyway"
+                f"{'; '.join(risks)}. Importing this could be dangerous; force the import to proceed anyway"
             )
         with self._locked(stack):
             imported = Snapshot(resources=snapshot.resources, extra=snapshot.extra)
@@ -217,7 +219,7 @@ class Stacks:
             f"removing pending operation '{operation.kind}' on '{operation.resource.urn}' from snapshot"
             for operation in snapshot.pending
         )
-        return (*dangers, *dropped)
+        return (*risks, *dropped)
 
     def edit(self, stack: StackRef, change: Callable[[list[dict[str, Any]]], list[dict[str, Any]]]) -> int:
         """Change the recorded resources in their JSON form, and return the number of changed or removed ones.
@@ -228,7 +230,7 @@ class Stacks:
         with self._locked(stack):
             document = checkpoint.loads(self._existing(stack))
             codec = Codec(self._secrets(None))
-            # Invariants do not depend on values, so that secrets may stay encrypted.
+            # Invariants do not depend on values, so secrets can stay encrypted.
             parsed = checkpoint.parse_document(document, special=False)
             codec.decode(parsed, verify=False)
             resources = parsed.resources
@@ -273,7 +275,7 @@ class Stacks:
 
         The configuration file and the history do not change. The file needs the record as `encryptionsalt`,
         and its values encrypted with it. The stack then needs an engine with the new passphrase. Raises
-        IncorrectPassphrase if the present passphrase is wrong.
+        IncorrectPassphrase if the current passphrase is wrong.
         """
         with self._locked(stack):
             document = checkpoint.loads(self._existing(stack))
@@ -283,9 +285,11 @@ class Stacks:
                 old.check()
             Codec(old).decode(parsed)
             record = encryption.new_state(new)
-            fresh = Secrets(new, record)
+            new_secrets = Secrets(new, record)
             latest = dict((document.get("checkpoint") or {}).get("latest") or {})
-            latest = encryption.change_secrets(latest, lambda secret: _sealed(_revealed(secret, old), fresh))
+            latest = encryption.change_secrets(
+                latest, lambda secret: _encrypt_secret(_decrypt_secret(secret, old), new_secrets)
+            )
             latest["secrets_providers"] = {"type": "passphrase", "state": {"salt": record}}
             document["checkpoint"] = {**document["checkpoint"], "latest": latest}
             self._storage.save(stack, _compact(document))
@@ -300,7 +304,10 @@ class Stacks:
         Raises UpdateCanceled as soon as `given_up` returns True while waiting.
         """
         try:
-            with self._turns.taken(stack, timeout, given_up), self._storage.locked(stack, timeout, given_up):
+            with (
+                self._mutexes.taken(stack, timeout, given_up),
+                self._storage.locked(stack, timeout, given_up),
+            ):
                 yield
         except WaitCanceled as error:
             raise UpdateCanceled(str(error)) from error
@@ -327,8 +334,8 @@ class Stacks:
         return Secrets(self._passphrase, salt, self._new_salt)
 
     def _new_salt(self) -> str:
-        # One for all new stacks of this engine, because the derivation takes longer than the rest of an
-        # update.
+        # All new stacks of this engine share one salt, because key derivation takes longer than the rest of
+        # an update.
         with self._salt_lock:
             if self._fresh_salt is None:
                 self._fresh_salt = encryption.new_state(self._passphrase)
@@ -357,53 +364,53 @@ def _compact(document: dict[str, Any]) -> bytes:
     return json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
 
 
-def _is_cut_off_rename(present: dict[str, Any], renamed: dict[str, Any]) -> bool:
+def _is_interrupted_rename(existing: dict[str, Any], renamed: dict[str, Any]) -> bool:
     """Return whether a stack was left by an interrupted rename: it has the same deployment and time."""
     latest = (renamed.get("checkpoint") or {}).get("latest") or {}
-    return bool(latest.get("resources")) and (present.get("checkpoint") or {}).get("latest") == latest
+    return bool(latest.get("resources")) and (existing.get("checkpoint") or {}).get("latest") == latest
 
 
-def _revealed(secret: dict[str, Any], secrets: Secrets) -> dict[str, Any]:
+def _decrypt_secret(secret: dict[str, Any], secrets: Secrets) -> dict[str, Any]:
     if "ciphertext" not in secret:
         return secret
-    kept = {key: item for key, item in secret.items() if key != "ciphertext"}
-    return {**kept, "plaintext": secrets.decrypt(secret["ciphertext"])}
+    other_fields = {key: item for key, item in secret.items() if key != "ciphertext"}
+    return {**other_fields, "plaintext": secrets.decrypt(secret["ciphertext"])}
 
 
-def _sealed(secret: dict[str, Any], secrets: Secrets) -> dict[str, Any]:
-    kept = {key: item for key, item in secret.items() if key != "plaintext"}
-    return {**kept, "ciphertext": secrets.encrypt(secret["plaintext"])}
+def _encrypt_secret(secret: dict[str, Any], secrets: Secrets) -> dict[str, Any]:
+    other_fields = {key: item for key, item in secret.items() if key != "plaintext"}
+    return {**other_fields, "ciphertext": secrets.encrypt(secret["plaintext"])}
 
 
 def _summary(ref: StackRef, data: bytes, locked: bool) -> StackSummary:
     document = checkpoint.parse(data)
     written = ((document.latest or {}).get("manifest") or {}).get("time") or ""
     return StackSummary(
-        ref=ref, last_update=_moment(written), resource_count=len(document.resources), locked=locked
+        ref=ref, last_update=_parse_time(written), resource_count=len(document.resources), locked=locked
     )
 
 
-def _moment(text: str) -> datetime.datetime | None:
+def _parse_time(text: str) -> datetime.datetime | None:
     try:
-        moment = datetime.datetime.fromisoformat(text)
+        timestamp = datetime.datetime.fromisoformat(text)
     except ValueError:
         return None
-    return moment if moment.year > 1 else None  # Go writes an unset time as the year 1
+    return timestamp if timestamp.year > 1 else None  # Go writes an unset time as the year 1
 
 
-def _dangers(stack: StackRef, snapshot: Snapshot) -> list[str]:
+def _import_risks(stack: StackRef, snapshot: Snapshot) -> list[str]:
     """Return the reasons why importing this state into the stack may be dangerous."""
-    found: list[str] = []
+    risks: list[str] = []
     for state in snapshot.resources:
         try:
             urn = urns.parse(state.urn)
         except ValueError as error:
-            found.append(str(error))
+            risks.append(str(error))
             continue
         if (urn.stack, urn.project) != (stack.name, stack.project):
-            found.append(
+            risks.append(
                 f"the deployment belongs to {urn.project}/{urn.stack}, not to {stack}: it contains "
                 f"{state.urn}"
             )
-    broken = integrity.problem(snapshot.resources)
-    return [*found, f"the state failed the integrity check: {broken}"] if broken else found
+    problem = integrity.problem(snapshot.resources)
+    return [*risks, f"the state failed the integrity check: {problem}"] if problem else risks

@@ -19,31 +19,33 @@ def to_api(props: Mapping[str, Prop], value: Json) -> Json:
     }
 
 
-def from_api(props: Mapping[str, Prop], answer: Mapping[str, Any]) -> Json:
+def from_api(props: Mapping[str, Prop], response: Mapping[str, Any]) -> Json:
     """Return an API response as an object, without missing values."""
     return {
-        name: _from_api(prop, answer[_api_name(name, prop)])
+        name: _from_api(prop, response[_api_name(name, prop)])
         for name, prop in props.items()
-        if answer.get(_api_name(name, prop)) is not None
+        if response.get(_api_name(name, prop)) is not None
     }
 
 
-def pairs(tags: Mapping[str, str], key: str = "Key", value: str = "Value") -> list[dict[str, str]]:
+def tags_to_list(tags: Mapping[str, str], key: str = "Key", value: str = "Value") -> list[dict[str, str]]:
     """Return tags as a list of pairs, as most APIs expect them."""
     return [{key: name, value: text} for name, text in tags.items()]
 
 
-def unpaired(tags: Iterable[Mapping[str, str]], key: str = "Key", value: str = "Value") -> dict[str, str]:
+def tags_from_list(
+    tags: Iterable[Mapping[str, str]], key: str = "Key", value: str = "Value"
+) -> dict[str, str]:
     """Return tags as a map, by name."""
     return dict(sorted((tag[key], tag[value]) for tag in tags))
 
 
-def moment(value: datetime.datetime) -> str:
+def format_time(value: datetime.datetime) -> str:
     """Return a time in terraform's format: RFC 3339 in UTC without fractions."""
     return value.astimezone(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def given(**parameters: Any) -> Json:
+def non_empty(**parameters: Any) -> Json:
     """Return the parameters that are not missing or empty. False and 0 are kept."""
     return {
         name: value for name, value in parameters.items() if value is not None and value not in ("", [], {})
@@ -54,18 +56,18 @@ def _to_api(prop: Prop, value: Any) -> Any:
     if isinstance(value, list) and prop.fields:
         return [to_api(prop.fields, item) for item in value]
     if isinstance(value, dict):
-        return to_api(prop.fields, value) if prop.fields else pairs(value)
+        return to_api(prop.fields, value) if prop.fields else tags_to_list(value)
     return value
 
 
 def _from_api(prop: Prop, value: Any) -> Any:
     if isinstance(value, list) and prop.kind is Kind.MAP:
-        return unpaired(value)
+        return tags_from_list(value)
     if isinstance(value, list) and prop.fields:
         return [from_api(prop.fields, item) for item in value]
     if isinstance(value, dict) and prop.fields:
         return from_api(prop.fields, value)
-    return moment(value) if isinstance(value, datetime.datetime) else value
+    return format_time(value) if isinstance(value, datetime.datetime) else value
 
 
 def _api_name(name: str, prop: Prop) -> str:

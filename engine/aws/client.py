@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from engine.aws.config import Settings
 from engine.aws.credentials import core_session
-from engine.aws.retries import PROPAGATION_SECONDS, Pauses, request_retries
+from engine.aws.retries import PROPAGATION_SECONDS, Backoff, request_retries
 from engine.provider import OutcomeUnknown, ProviderError
 
 Json = dict[str, Any]
@@ -75,7 +75,7 @@ class Session:
         with self._lock:
             if self._identity is None:
                 region = self.settings.sts_region or self.region
-                with _translated("sts", "get_caller_identity"):
+                with _translate_errors("sts", "get_caller_identity"):
                     self._identity = dict(self.client("sts", region).get_caller_identity())
             return self._identity
 
@@ -97,7 +97,7 @@ class Session:
             if self._boto is None:
                 import boto3
 
-                with _translated("credentials", "load"):
+                with _translate_errors("credentials", "load"):
                     self._core = core_session(self.settings)
                     region = self.settings.region or None
                     self._boto = boto3.Session(botocore_session=self._core, region_name=region)
@@ -153,7 +153,7 @@ class Aws:
 
         Raises ServiceError, or OutcomeUnknown without a response.
         """
-        with _translated(service, operation):
+        with _translate_errors(service, operation):
             client = self.session.client(service, self.region)
             return dict(getattr(client, operation)(**parameters))
 
@@ -168,7 +168,7 @@ class Aws:
 
     def pages(self, service: str, operation: str, key: str, **parameters: Any) -> Iterator[Any]:
         """Yield the items under `key` from all pages."""
-        with _translated(service, operation):
+        with _translate_errors(service, operation):
             client = self.session.client(service, self.region)
             for page in client.get_paginator(operation).paginate(**parameters):
                 yield from page.get(key, ())
@@ -176,31 +176,31 @@ class Aws:
     def retry(
         self,
         action: Callable[[], Any],
-        passing: Callable[[ServiceError], bool],
+        is_transient: Callable[[ServiceError], bool],
         seconds: float = PROPAGATION_SECONDS,
     ) -> Any:
         """Repeat the action while it fails with a temporary error.
 
         AWS may not see a new resource for some seconds.
         """
-        pauses = Pauses(seconds, self._deadline)
+        pauses = Backoff(seconds, self._deadline)
         while True:
             try:
                 return action()
             except ServiceError as error:
-                if not passing(error) or not pauses.pause():
+                if not is_transient(error) or not pauses.pause():
                     raise
 
     def wait(self, condition: Callable[[], Any], seconds: float) -> Any:
         """Return the condition's first true value, or its last one after the time."""
-        pauses = Pauses(seconds, self._deadline)
+        pauses = Backoff(seconds, self._deadline)
         while not (result := condition()) and pauses.pause():
             pass
         return result
 
 
 @contextlib.contextmanager
-def _translated(service: str, operation: str) -> Iterator[None]:
+def _translate_errors(service: str, operation: str) -> Iterator[None]:
     """Convert botocore's errors to those of the engine."""
     from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
     from botocore.parsers import ResponseParserError
@@ -219,9 +219,9 @@ def _translated(service: str, operation: str) -> Iterator[None]:
 
 
 def _service_error(service: str, operation: str, error: Any) -> ServiceError:
-    answer = error.response
-    details = answer.get("Error", {})
-    status = answer.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+    response = error.response
+    details = response.get("Error", {})
+    status = response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
     code = str(details.get("Code") or "Unknown").removeprefix("AWS.SimpleQueueService.")
     return ServiceError(service, operation, code, str(details.get("Message") or ""), status)
 

@@ -43,7 +43,7 @@ _OBJECTS: Final = (
     "ignoreTags",
     "maxRetries",
 )
-_WITHOUT_EFFECT: Final = (
+_IGNORED: Final = (
     "skipCredentialsValidation",
     "skipRegionValidation",
     "skipRequestingAccountId",
@@ -62,7 +62,7 @@ _UNSUPPORTED: Final = (
     "tokenBucketRateLimiterCapacity",
 )
 _SECRET: Final = ("accessKey", "secretKey", "token")
-_KNOWN: Final = (*_STRINGS, *_FLAGS, *_LISTS, *_OBJECTS, *_WITHOUT_EFFECT)
+_KNOWN: Final = (*_STRINGS, *_FLAGS, *_LISTS, *_OBJECTS, *_IGNORED)
 SERVICES: Final = {
     "s3": "s3",
     "s3api": "s3",
@@ -135,9 +135,9 @@ class Settings:
 
 def check_settings(news: Properties) -> tuple[CheckFailure, ...]:
     """Return the invalid and unsupported provider inputs."""
-    given = {name: value for name, value in unwrap(news).items() if value not in (None, "")}
-    failures = [_refusal(name) for name in given if name not in _KNOWN]
-    for name, value in given.items():
+    provided = {name: value for name, value in unwrap(news).items() if value not in (None, "")}
+    failures = [_unknown_setting_failure(name) for name in provided if name not in _KNOWN]
+    for name, value in provided.items():
         if name in _KNOWN and not contains_unknown(value):
             failures += [CheckFailure(name, reason) for reason in _problems(name, value)]
     return tuple(failures)
@@ -190,20 +190,20 @@ def settings_of(inputs: Properties) -> Settings:
     )
 
 
-def _refusal(name: str) -> CheckFailure:
+def _unknown_setting_failure(name: str) -> CheckFailure:
     if name in _UNSUPPORTED:
         return CheckFailure(name, f"aws:{name} is not supported by the embedded engine; remove it")
-    near = difflib.get_close_matches(name, _KNOWN, 1)
-    hint = f"did you mean {near[0]}?" if near else f"supported settings: {', '.join(sorted(_KNOWN))}"
+    matches = difflib.get_close_matches(name, _KNOWN, 1)
+    hint = f"did you mean {matches[0]}?" if matches else f"supported settings: {', '.join(sorted(_KNOWN))}"
     return CheckFailure(name, f"aws:{name} is not a setting of the AWS provider; {hint}")
 
 
 def _problems(name: str, value: Any) -> list[str]:
     """Return the errors of one known setting."""
-    parsed = _parsed(value)
+    parsed = _parse_json(value)
     if name in _STRINGS:
         return [] if isinstance(value, str | int) else [f"aws:{name} must be a string"]
-    if name in _FLAGS or name in _WITHOUT_EFFECT[:-1]:
+    if name in _FLAGS or name in _IGNORED[:-1]:
         return [] if isinstance(parsed, bool) else [f"aws:{name} is {value!r}; it must be true or false"]
     if name in _LISTS:
         return [] if isinstance(parsed, list) else [f"aws:{name} must be a JSON list"]
@@ -212,8 +212,8 @@ def _problems(name: str, value: Any) -> list[str]:
 
 def _object_problems(name: str, parsed: Any) -> list[str]:
     if name == "maxRetries":
-        whole = isinstance(parsed, int) and not isinstance(parsed, bool) and parsed >= 0
-        return [] if whole else ["aws:maxRetries must be a non-negative integer"]
+        is_valid = isinstance(parsed, int) and not isinstance(parsed, bool) and parsed >= 0
+        return [] if is_valid else ["aws:maxRetries must be a non-negative integer"]
     if name == "endpoints":
         return _endpoint_problems(parsed)
     if name == "assumeRoles":
@@ -229,8 +229,10 @@ def _endpoint_problems(parsed: Any) -> list[str]:
     if not isinstance(parsed, list) or not all(isinstance(item, dict) for item in parsed):
         return ['aws:endpoints must be a JSON list of objects, such as [{"s3": "https://..."}]']
     unknown = sorted({name for item in parsed for name in item if name not in SERVICES})
-    known = ", ".join(SERVICES)
-    return [f"aws:endpoints contains {', '.join(unknown)}; supported services: {known}"] if unknown else []
+    supported = ", ".join(SERVICES)
+    return (
+        [f"aws:endpoints contains {', '.join(unknown)}; supported services: {supported}"] if unknown else []
+    )
 
 
 def _role_problems(name: str, roles: list[Any]) -> list[str]:
@@ -258,8 +260,8 @@ def _role_problems(name: str, roles: list[Any]) -> list[str]:
 
 
 def _roles(plain: dict[str, Any]) -> tuple[AssumedRole, ...]:
-    given = [plain.get("assumeRoleWithWebIdentity"), *(plain.get("assumeRoles") or [])]
-    return tuple(_role(role) for role in given if role)
+    configured = [plain.get("assumeRoleWithWebIdentity"), *(plain.get("assumeRoles") or [])]
+    return tuple(_role(role) for role in configured if role)
 
 
 def _role(role: dict[str, Any]) -> AssumedRole:
@@ -275,20 +277,23 @@ def _role(role: dict[str, Any]) -> AssumedRole:
     )
 
 
-def _endpoints(given: list[dict[str, str]]) -> tuple[tuple[str, str], ...]:
+def _endpoints(configured: list[dict[str, str]]) -> tuple[tuple[str, str], ...]:
     return tuple(
         sorted(
-            (SERVICES[name], url) for item in given for name, url in item.items() if url and name in SERVICES
+            (SERVICES[name], url)
+            for item in configured
+            for name, url in item.items()
+            if url and name in SERVICES
         )
     )
 
 
 def _value(name: str, value: Any) -> Any:
-    return value if name in _STRINGS else _parsed(value)
+    return value if name in _STRINGS else _parse_json(value)
 
 
-def _parsed(value: Any) -> Any:
-    """Return the value of a JSON text. Other texts are returned unchanged."""
+def _parse_json(value: Any) -> Any:
+    """Parse a JSON string. Other values are returned unchanged."""
     if not isinstance(value, str):
         return value
     try:

@@ -78,16 +78,16 @@ def _assume(settings: Settings, core: Any, role: AssumedRole) -> dict[str, Any]:
     if role.policy_arns:
         request["PolicyArns"] = [{"arn": arn} for arn in role.policy_arns]
     if role.by_token:
-        answer = _assume_with_token(core, options, {**request, "WebIdentityToken": _token(role)})
+        response = _assume_with_token(core, options, {**request, "WebIdentityToken": _token(role)})
     else:
         external = {"ExternalId": role.external_id} if role.external_id else {}
-        answer = core.create_client("sts", **options).assume_role(**request, **external)
-    found = answer["Credentials"]
+        response = core.create_client("sts", **options).assume_role(**request, **external)
+    credentials = response["Credentials"]
     return {
-        "access_key": found["AccessKeyId"],
-        "secret_key": found["SecretAccessKey"],
-        "token": found["SessionToken"],
-        "expiry_time": found["Expiration"].isoformat(),
+        "access_key": credentials["AccessKeyId"],
+        "secret_key": credentials["SecretAccessKey"],
+        "token": credentials["SessionToken"],
+        "expiry_time": credentials["Expiration"].isoformat(),
     }
 
 

@@ -25,11 +25,11 @@ def compare(kind: ResourceType, old: Json, new: Json, ignored: tuple[str, ...] =
 
     `ignored` has the paths of ignoreChanges.
     """
-    passed_over = [paths.parse(path) for path in ignored]
+    ignored_paths = [paths.parse(path) for path in ignored]
     detailed: dict[str, PropertyDiff] = {}
     for name, prop in kind.props.items():
         for path, change in differences(prop, old.get(name), new.get(name), name):
-            if not any(paths.covers(item, paths.parse(path)) for item in passed_over):
+            if not any(paths.covers(item, paths.parse(path)) for item in ignored_paths):
                 detailed[path] = PropertyDiff(change.replacing if prop.force_new else change)
     diffs = tuple(dict.fromkeys(_root(path) for path in detailed))
     replaces = tuple(name for name in diffs if kind.props[name].force_new)
@@ -91,21 +91,21 @@ def canonical(prop: Prop, value: Any) -> Any:
     return value
 
 
-def settled(kind: ResourceType, found: Json, recorded: Json) -> Json:
+def preserve_equivalent_documents(kind: ResourceType, current: Json, recorded: Json) -> Json:
     """Return the present outputs.
 
     Documents that are equivalent to the recorded ones keep the recorded text.
     """
-    kept = {
+    equivalent = {
         name: recorded[name]
         for name, prop in kind.props.items()
-        if prop.kind is Kind.DOCUMENT and name in found and name in recorded
-        if is_same(prop, found[name], recorded[name])
+        if prop.kind is Kind.DOCUMENT and name in current and name in recorded
+        if is_same(prop, current[name], recorded[name])
     }
-    return {**found, **kept}
+    return {**current, **equivalent}
 
 
-def planned(kind: ResourceType, old: Json, new: Json) -> Json:
+def preview_outputs(kind: ResourceType, old: Json, new: Json) -> Json:
     """Return the outputs for a preview, with UNKNOWN for values that the service will set."""
     result: Json = {}
     for name, prop in kind.props.items():

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import from_api, given, pairs, to_api, unpaired
+from engine.aws.api_parameters import from_api, non_empty, tags_from_list, tags_to_list, to_api
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -33,8 +33,9 @@ _MUTABILITY = ("MUTABLE", "IMMUTABLE", "IMMUTABLE_WITH_EXCLUSION", "MUTABLE_WITH
 def _create_repository(aws: Aws, inputs: Json) -> Created:
     request = to_api(_REPOSITORY_FIELDS, inputs)
     encryption = [to_api(_ENCRYPTION, item) for item in inputs.get("encryptionConfigurations") or ()]
-    optional = given(
-        encryptionConfiguration=encryption[0] if encryption else None, tags=pairs(inputs.get("tags") or {})
+    optional = non_empty(
+        encryptionConfiguration=encryption[0] if encryption else None,
+        tags=tags_to_list(inputs.get("tags") or {}),
     )
     aws.call("ecr", "create_repository", repositoryName=inputs["name"], **request, **optional)
     return Created(id=inputs["name"])
@@ -45,34 +46,37 @@ def _find_repository(aws: Aws, inputs: Json) -> str | None:
 
 
 def _repository(aws: Aws, name: str) -> Json | None:
-    answer = aws.find("ecr", "describe_repositories", _NO_REPOSITORY, repositoryNames=[name])
-    return dict(answer["repositories"][0]) if answer else None
+    response = aws.find("ecr", "describe_repositories", _NO_REPOSITORY, repositoryNames=[name])
+    return dict(response["repositories"][0]) if response else None
 
 
 def _read_repository(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    found = _repository(aws, id_)
-    if found is None:
+    repository = _repository(aws, id_)
+    if repository is None:
         return None
-    tags = aws.find("ecr", "list_tags_for_resource", _NO_REPOSITORY, resourceArn=found["repositoryArn"]) or {}
-    encryption = found.get("encryptionConfiguration") or {"encryptionType": "AES256"}
+    tags = (
+        aws.find("ecr", "list_tags_for_resource", _NO_REPOSITORY, resourceArn=repository["repositoryArn"])
+        or {}
+    )
+    encryption = repository.get("encryptionConfiguration") or {"encryptionType": "AES256"}
     return {
-        **from_api(_REPOSITORY_FIELDS, found),
+        **from_api(_REPOSITORY_FIELDS, repository),
         "encryptionConfigurations": [from_api(_ENCRYPTION, encryption)],
         "name": id_,
-        "arn": found["repositoryArn"],
-        "registryId": found["registryId"],
-        "repositoryUrl": found["repositoryUri"],
-        "tags": unpaired(tags.get("tags", ())),
+        "arn": repository["repositoryArn"],
+        "registryId": repository["registryId"],
+        "repositoryUrl": repository["repositoryUri"],
+        "tags": tags_from_list(tags.get("tags", ())),
     }
 
 
 def _update_repository(aws: Aws, id_: str, change: Change) -> None:
-    wanted = to_api(_REPOSITORY_FIELDS, change.new)
+    desired = to_api(_REPOSITORY_FIELDS, change.new)
     if change.touches("imageTagMutability", "imageTagMutabilityExclusionFilters"):
-        mutability = {name: wanted[name] for name in _TAG_PARAMETERS if name in wanted}
+        mutability = {name: desired[name] for name in _TAG_PARAMETERS if name in desired}
         aws.call("ecr", "put_image_tag_mutability", repositoryName=id_, **mutability)
     if change.touches("imageScanningConfiguration"):
-        scanning = wanted["imageScanningConfiguration"]
+        scanning = desired["imageScanningConfiguration"]
         aws.call(
             "ecr", "put_image_scanning_configuration", repositoryName=id_, imageScanningConfiguration=scanning
         )
@@ -82,7 +86,7 @@ def _tag_repository(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str]
     if removed:
         aws.call("ecr", "untag_resource", resourceArn=recorded["arn"], tagKeys=removed)
     if added:
-        aws.call("ecr", "tag_resource", resourceArn=recorded["arn"], tags=pairs(added))
+        aws.call("ecr", "tag_resource", resourceArn=recorded["arn"], tags=tags_to_list(added))
 
 
 def _delete_repository(aws: Aws, id_: str, recorded: Json) -> None:
@@ -109,9 +113,9 @@ def _put_lifecycle(aws: Aws, inputs: Json) -> None:
 
 
 def _read_lifecycle(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("ecr", "get_lifecycle_policy", _NO_LIFECYCLE, repositoryName=id_)
-    return answer and {
-        "repository": id_, "policy": answer["lifecyclePolicyText"], "registryId": answer["registryId"],
+    response = aws.find("ecr", "get_lifecycle_policy", _NO_LIFECYCLE, repositoryName=id_)
+    return response and {
+        "repository": id_, "policy": response["lifecyclePolicyText"], "registryId": response["registryId"],
     }  # fmt: skip
 
 
@@ -139,8 +143,12 @@ def _is_new_principal(error: ServiceError) -> bool:
 
 
 def _read_policy(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("ecr", "get_repository_policy", _NO_POLICY, repositoryName=id_)
-    return answer and {"repository": id_, "policy": answer["policyText"], "registryId": answer["registryId"]}
+    response = aws.find("ecr", "get_repository_policy", _NO_POLICY, repositoryName=id_)
+    return response and {
+        "repository": id_,
+        "policy": response["policyText"],
+        "registryId": response["registryId"],
+    }
 
 
 def _delete_policy(aws: Aws, id_: str, recorded: Json) -> None:
@@ -158,15 +166,15 @@ def _find_rule(aws: Aws, inputs: Json) -> str | None:
 
 
 def _read_rule(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("ecr", "describe_pull_through_cache_rules", _NO_RULE, ecrRepositoryPrefixes=[id_])
-    if not answer or not answer["pullThroughCacheRules"]:
+    response = aws.find("ecr", "describe_pull_through_cache_rules", _NO_RULE, ecrRepositoryPrefixes=[id_])
+    if not response or not response["pullThroughCacheRules"]:
         return None
-    found = answer["pullThroughCacheRules"][0]
-    return {**from_api(_RULE_FIELDS, found), "registryId": found["registryId"]}
+    rule = response["pullThroughCacheRules"][0]
+    return {**from_api(_RULE_FIELDS, rule), "registryId": rule["registryId"]}
 
 
 def _update_rule(aws: Aws, id_: str, change: Change) -> None:
-    request = given(
+    request = non_empty(
         credentialArn=change.new.get("credentialArn"), customRoleArn=change.new.get("customRoleArn")
     )
     aws.call("ecr", "update_pull_through_cache_rule", ecrRepositoryPrefix=id_, **request)
@@ -187,9 +195,9 @@ def _put_scanning(aws: Aws, inputs: Json) -> None:
 
 
 def _read_scanning(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.call("ecr", "get_registry_scanning_configuration")
-    found = from_api(_SCANNING_FIELDS, answer["scanningConfiguration"])
-    return {**found, "registryId": answer.get("registryId") or id_}
+    response = aws.call("ecr", "get_registry_scanning_configuration")
+    configuration = from_api(_SCANNING_FIELDS, response["scanningConfiguration"])
+    return {**configuration, "registryId": response.get("registryId") or id_}
 
 
 def _delete_scanning(aws: Aws, id_: str, recorded: Json) -> None:

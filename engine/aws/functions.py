@@ -9,7 +9,7 @@ import base64
 from collections.abc import Callable
 from typing import Final
 
-from engine.aws.api_parameters import moment
+from engine.aws.api_parameters import format_time
 from engine.aws.client import Aws
 from engine.aws.policy_document import policy_document
 from engine.aws.schema import Json
@@ -21,9 +21,9 @@ def call(aws: Aws, token: str, args: Json) -> Json:
     """Call a function by its token. Raises ProviderError if it is not supported."""
     function = FUNCTIONS.get(token)
     if function is None:
-        known = ", ".join(sorted(FUNCTIONS))
+        supported = ", ".join(sorted(FUNCTIONS))
         raise ProviderError(
-            f"the function {token} is not supported by the embedded engine; supported functions: {known}"
+            f"the function {token} is not supported by the embedded engine; supported functions: {supported}"
         )
     return function(aws, args)
 
@@ -35,13 +35,13 @@ def _caller_identity(aws: Aws, args: Json) -> Json:
 
 
 def _region(aws: Aws, args: Json) -> Json:
-    known = aws.session.partition(aws.region)["regions"].get(aws.region, {})
+    details = aws.session.partition(aws.region)["regions"].get(aws.region, {})
     endpoint = f"ec2.{aws.region}.{aws.dns_suffix}"
     return {
         "id": aws.region,
         "name": aws.region,
         "region": aws.region,
-        "description": known.get("description", ""),
+        "description": details.get("description", ""),
         "endpoint": endpoint,
     }
 
@@ -58,15 +58,15 @@ def _partition(aws: Aws, args: Json) -> Json:
 
 def _authorization_token(aws: Aws, args: Json) -> Json:
     registry = {"registryIds": [args["registryId"]]} if args.get("registryId") else {}
-    found = aws.call("ecr", "get_authorization_token", **registry)["authorizationData"][0]
-    user, _, password = base64.b64decode(found["authorizationToken"]).decode().partition(":")
+    authorization = aws.call("ecr", "get_authorization_token", **registry)["authorizationData"][0]
+    user, _, password = base64.b64decode(authorization["authorizationToken"]).decode().partition(":")
     return {
         "id": aws.region,
         "region": aws.region,
-        "authorizationToken": secret(found["authorizationToken"]),
-        "expiresAt": moment(found["expiresAt"]),
+        "authorizationToken": secret(authorization["authorizationToken"]),
+        "expiresAt": format_time(authorization["expiresAt"]),
         "password": secret(password),
-        "proxyEndpoint": found["proxyEndpoint"],
+        "proxyEndpoint": authorization["proxyEndpoint"],
         "userName": user,
         **({"registryId": args["registryId"]} if args.get("registryId") else {}),
     }

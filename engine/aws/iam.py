@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterator, Mapping
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import given, moment, pairs, unpaired
+from engine.aws.api_parameters import format_time, non_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -28,12 +28,12 @@ from engine.aws.schema import (
 )
 from engine.provider import ProviderError
 
-GONE = ("NoSuchEntity",)
-_VERSIONS_KEPT = 5
+NOT_FOUND = ("NoSuchEntity",)
+_MAX_POLICY_VERSIONS = 5
 """Maximum number of versions of a managed policy (IAM quota)."""
 
 
-def is_unseen(error: ServiceError) -> bool:
+def is_not_propagated(error: ServiceError) -> bool:
     """Return whether the error may come from a new resource that IAM does not see yet."""
     return error.code in ("NoSuchEntity", "ConcurrentModification") or is_new_principal(error)
 
@@ -44,10 +44,10 @@ def is_new_principal(error: ServiceError) -> bool:
 
 
 def _create_role(aws: Aws, inputs: Json) -> Created:
-    optional = given(
+    optional = non_empty(
         Description=inputs.get("description"),
         PermissionsBoundary=inputs.get("permissionsBoundary"),
-        Tags=pairs(inputs.get("tags") or {}),
+        Tags=tags_to_list(inputs.get("tags") or {}),
     )
     aws.retry(
         lambda: aws.call(
@@ -65,25 +65,25 @@ def _create_role(aws: Aws, inputs: Json) -> Created:
 
 
 def _find_role(aws: Aws, inputs: Json) -> str | None:
-    return inputs["name"] if aws.find("iam", "get_role", GONE, RoleName=inputs["name"]) else None
+    return inputs["name"] if aws.find("iam", "get_role", NOT_FOUND, RoleName=inputs["name"]) else None
 
 
 def _read_role(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("iam", "get_role", GONE, RoleName=id_)
-    if answer is None:
+    response = aws.find("iam", "get_role", NOT_FOUND, RoleName=id_)
+    if response is None:
         return None
-    role = answer["Role"]
+    role = response["Role"]
     return {
         "name": role["RoleName"],
         "path": role["Path"],
         "arn": role["Arn"],
         "uniqueId": role["RoleId"],
-        "createDate": moment(role["CreateDate"]),
+        "createDate": format_time(role["CreateDate"]),
         "assumeRolePolicy": document_text(role["AssumeRolePolicyDocument"]),
         "description": role.get("Description", ""),
         "maxSessionDuration": role.get("MaxSessionDuration", 3600),
         "permissionsBoundary": role.get("PermissionsBoundary", {}).get("PermissionsBoundaryArn", ""),
-        "tags": unpaired(role.get("Tags", ())),
+        "tags": tags_from_list(role.get("Tags", ())),
     }
 
 
@@ -103,50 +103,50 @@ def _update_role(aws: Aws, id_: str, change: Change) -> None:
         put_boundary(aws, "role", {"RoleName": id_}, new.get("permissionsBoundary"))
 
 
-def put_boundary(aws: Aws, what: str, target: Json, boundary: str | None) -> None:
+def put_boundary(aws: Aws, entity: str, target: Json, boundary: str | None) -> None:
     """Set or remove the permissions boundary of a role or user."""
     if boundary:
-        aws.call("iam", f"put_{what}_permissions_boundary", PermissionsBoundary=boundary, **target)
+        aws.call("iam", f"put_{entity}_permissions_boundary", PermissionsBoundary=boundary, **target)
     else:
-        aws.find("iam", f"delete_{what}_permissions_boundary", GONE, **target)
+        aws.find("iam", f"delete_{entity}_permissions_boundary", NOT_FOUND, **target)
 
 
 def _tag_role(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: list[str]) -> None:
     retag(aws, "role", {"RoleName": id_}, added, removed)
 
 
-def retag(aws: Aws, what: str, target: Json, added: Mapping[str, str], removed: list[str]) -> None:
+def retag(aws: Aws, entity: str, target: Json, added: Mapping[str, str], removed: list[str]) -> None:
     """Set and remove tags of an IAM resource."""
     if removed:
-        aws.call("iam", f"untag_{what}", TagKeys=removed, **target)
+        aws.call("iam", f"untag_{entity}", TagKeys=removed, **target)
     if added:
-        aws.call("iam", f"tag_{what}", Tags=pairs(added), **target)
+        aws.call("iam", f"tag_{entity}", Tags=tags_to_list(added), **target)
 
 
 def _delete_role(aws: Aws, id_: str, recorded: Json) -> None:
     if recorded.get("forceDetachPolicies"):
-        strip(aws, "role", {"RoleName": id_})
-    with deleting(f"the role {id_}", "set forceDetachPolicies to true and update the stack"):
-        aws.find("iam", "delete_role", GONE, RoleName=id_)
+        remove_policies(aws, "role", {"RoleName": id_})
+    with explain_delete_conflict(f"the role {id_}", "set forceDetachPolicies to true and update the stack"):
+        aws.find("iam", "delete_role", NOT_FOUND, RoleName=id_)
 
 
-def strip(aws: Aws, what: str, target: Json) -> None:
+def remove_policies(aws: Aws, entity: str, target: Json) -> None:
     """Detach the managed policies of a role or user, and delete its inline ones."""
     try:
-        attached = list(aws.pages("iam", f"list_attached_{what}_policies", "AttachedPolicies", **target))
-        inline = list(aws.pages("iam", f"list_{what}_policies", "PolicyNames", **target))
+        attached = list(aws.pages("iam", f"list_attached_{entity}_policies", "AttachedPolicies", **target))
+        inline = list(aws.pages("iam", f"list_{entity}_policies", "PolicyNames", **target))
     except ServiceError as error:
-        if error.code in GONE:
+        if error.code in NOT_FOUND:
             return
         raise
     for policy in attached:
-        aws.find("iam", f"detach_{what}_policy", GONE, PolicyArn=policy["PolicyArn"], **target)
+        aws.find("iam", f"detach_{entity}_policy", NOT_FOUND, PolicyArn=policy["PolicyArn"], **target)
     for name in inline:
-        aws.find("iam", f"delete_{what}_policy", GONE, PolicyName=name, **target)
+        aws.find("iam", f"delete_{entity}_policy", NOT_FOUND, PolicyName=name, **target)
 
 
 @contextlib.contextmanager
-def deleting(what: str, force: str) -> Iterator[None]:
+def explain_delete_conflict(subject: str, remedy: str) -> Iterator[None]:
     """Explain why something cannot be deleted while it is in use."""
     try:
         yield
@@ -154,29 +154,33 @@ def deleting(what: str, force: str) -> Iterator[None]:
         if error.code != "DeleteConflict":
             raise
         raise ProviderError(
-            f"{what} is in use outside of this stack ({error.message}): remove that use first, or {force}"
+            f"{subject} is in use outside of this stack ({error.message}): remove that use first, or {remedy}"
         ) from error
 
 
 def _create_policy(aws: Aws, inputs: Json) -> Created:
-    optional = given(Description=inputs.get("description"), Tags=pairs(inputs.get("tags") or {}))
+    optional = non_empty(Description=inputs.get("description"), Tags=tags_to_list(inputs.get("tags") or {}))
     required = {"PolicyName": inputs["name"], "Path": inputs["path"], "PolicyDocument": inputs["policy"]}
-    answer = aws.call("iam", "create_policy", **required, **optional)
-    return Created(id=answer["Policy"]["Arn"])
+    response = aws.call("iam", "create_policy", **required, **optional)
+    return Created(id=response["Policy"]["Arn"])
 
 
 def _find_policy(aws: Aws, inputs: Json) -> str | None:
     name, path = inputs["name"], inputs["path"]
-    found = aws.pages("iam", "list_policies", "Policies", Scope="Local", PathPrefix=path)
-    return next((item["Arn"] for item in found if item["PolicyName"] == name and item["Path"] == path), None)
+    policies = aws.pages("iam", "list_policies", "Policies", Scope="Local", PathPrefix=path)
+    return next(
+        (item["Arn"] for item in policies if item["PolicyName"] == name and item["Path"] == path), None
+    )
 
 
 def _read_policy(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("iam", "get_policy", GONE, PolicyArn=id_)
-    if answer is None:
+    response = aws.find("iam", "get_policy", NOT_FOUND, PolicyArn=id_)
+    if response is None:
         return None
-    policy = answer["Policy"]
-    version = aws.find("iam", "get_policy_version", GONE, PolicyArn=id_, VersionId=policy["DefaultVersionId"])
+    policy = response["Policy"]
+    version = aws.find(
+        "iam", "get_policy_version", NOT_FOUND, PolicyArn=id_, VersionId=policy["DefaultVersionId"]
+    )
     return version and {
         "name": policy["PolicyName"],
         "path": policy["Path"],
@@ -185,7 +189,7 @@ def _read_policy(aws: Aws, id_: str, recorded: Json) -> Json | None:
         "attachmentCount": policy.get("AttachmentCount", 0),
         "description": policy.get("Description", ""),
         "policy": document_text(version["PolicyVersion"]["Document"]),
-        "tags": unpaired(policy.get("Tags", ())),
+        "tags": tags_from_list(policy.get("Tags", ())),
     }
 
 
@@ -193,8 +197,8 @@ def _update_policy(aws: Aws, id_: str, change: Change) -> None:
     if not change.touches("policy"):
         return
     versions = _other_versions(aws, id_)
-    if len(versions) + 1 >= _VERSIONS_KEPT:
-        aws.find("iam", "delete_policy_version", GONE, PolicyArn=id_, VersionId=versions[0])
+    if len(versions) + 1 >= _MAX_POLICY_VERSIONS:
+        aws.find("iam", "delete_policy_version", NOT_FOUND, PolicyArn=id_, VersionId=versions[0])
     aws.call(
         "iam", "create_policy_version", PolicyArn=id_, PolicyDocument=change.new["policy"], SetAsDefault=True
     )
@@ -202,9 +206,9 @@ def _update_policy(aws: Aws, id_: str, change: Change) -> None:
 
 def _other_versions(aws: Aws, arn: str) -> list[str]:
     """Return the ids of all versions except the default one, oldest first."""
-    found = [item for item in aws.pages("iam", "list_policy_versions", "Versions", PolicyArn=arn)
+    versions = [item for item in aws.pages("iam", "list_policy_versions", "Versions", PolicyArn=arn)
              if not item["IsDefaultVersion"]]  # fmt: skip
-    return [item["VersionId"] for item in sorted(found, key=lambda item: item["CreateDate"])]
+    return [item["VersionId"] for item in sorted(versions, key=lambda item: item["CreateDate"])]
 
 
 def _tag_policy(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: list[str]) -> None:
@@ -212,17 +216,17 @@ def _tag_policy(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], re
 
 
 def _delete_policy(aws: Aws, id_: str, recorded: Json) -> None:
-    if aws.find("iam", "get_policy", GONE, PolicyArn=id_) is None:
+    if aws.find("iam", "get_policy", NOT_FOUND, PolicyArn=id_) is None:
         return
-    with deleting(f"the policy {id_}", "detach the policy"):
+    with explain_delete_conflict(f"the policy {id_}", "detach the policy"):
         for version in _other_versions(aws, id_):
-            aws.find("iam", "delete_policy_version", GONE, PolicyArn=id_, VersionId=version)
-        aws.find("iam", "delete_policy", GONE, PolicyArn=id_)
+            aws.find("iam", "delete_policy_version", NOT_FOUND, PolicyArn=id_, VersionId=version)
+        aws.find("iam", "delete_policy", NOT_FOUND, PolicyArn=id_)
 
 
 def _attach(aws: Aws, inputs: Json) -> Created:
     role, arn = inputs["role"], inputs["policyArn"]
-    aws.retry(lambda: aws.call("iam", "attach_role_policy", RoleName=role, PolicyArn=arn), is_unseen)
+    aws.retry(lambda: aws.call("iam", "attach_role_policy", RoleName=role, PolicyArn=arn), is_not_propagated)
     return Created(id=f"{role}/{arn}")
 
 
@@ -232,22 +236,22 @@ def _find_attachment(aws: Aws, inputs: Json) -> str | None:
 
 
 def _read_attachment(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    role, arn = _attached(id_, recorded)
+    role, arn = _role_and_policy(id_, recorded)
     try:
-        found = list(aws.pages("iam", "list_attached_role_policies", "AttachedPolicies", RoleName=role))
+        policies = list(aws.pages("iam", "list_attached_role_policies", "AttachedPolicies", RoleName=role))
     except ServiceError as error:
-        if error.code in GONE:
+        if error.code in NOT_FOUND:
             return None
         raise
-    return {"role": role, "policyArn": arn} if any(item["PolicyArn"] == arn for item in found) else None
+    return {"role": role, "policyArn": arn} if any(item["PolicyArn"] == arn for item in policies) else None
 
 
 def _detach(aws: Aws, id_: str, recorded: Json) -> None:
-    role, arn = _attached(id_, recorded)
-    aws.find("iam", "detach_role_policy", GONE, RoleName=role, PolicyArn=arn)
+    role, arn = _role_and_policy(id_, recorded)
+    aws.find("iam", "detach_role_policy", NOT_FOUND, RoleName=role, PolicyArn=arn)
 
 
-def _attached(id_: str, recorded: Json) -> tuple[str, str]:
+def _role_and_policy(id_: str, recorded: Json) -> tuple[str, str]:
     """Return the recorded role and policy, or those of an id `<role>/<policy ARN>`."""
     if recorded.get("role") and recorded.get("policyArn"):
         return recorded["role"], recorded["policyArn"]

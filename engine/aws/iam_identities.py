@@ -8,9 +8,17 @@ import hashlib
 import hmac
 from collections.abc import Mapping
 
-from engine.aws.api_parameters import given, moment, pairs, unpaired
+from engine.aws.api_parameters import format_time, non_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
-from engine.aws.iam import GONE, NO_PREFIX, deleting, is_unseen, put_boundary, retag, strip
+from engine.aws.iam import (
+    NO_PREFIX,
+    NOT_FOUND,
+    explain_delete_conflict,
+    is_not_propagated,
+    put_boundary,
+    remove_policies,
+    retag,
+)
 from engine.aws.schema import (
     OUTPUT,
     Autoname,
@@ -29,29 +37,29 @@ _SMTP_VERSION = b"\x04"
 
 
 def _create_user(aws: Aws, inputs: Json) -> Created:
-    optional = given(
-        PermissionsBoundary=inputs.get("permissionsBoundary"), Tags=pairs(inputs.get("tags") or {})
+    optional = non_empty(
+        PermissionsBoundary=inputs.get("permissionsBoundary"), Tags=tags_to_list(inputs.get("tags") or {})
     )
     aws.call("iam", "create_user", UserName=inputs["name"], Path=inputs["path"], **optional)
     return Created(id=inputs["name"])
 
 
 def _find_user(aws: Aws, inputs: Json) -> str | None:
-    return inputs["name"] if aws.find("iam", "get_user", GONE, UserName=inputs["name"]) else None
+    return inputs["name"] if aws.find("iam", "get_user", NOT_FOUND, UserName=inputs["name"]) else None
 
 
 def _read_user(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("iam", "get_user", GONE, UserName=id_)
-    if answer is None:
+    response = aws.find("iam", "get_user", NOT_FOUND, UserName=id_)
+    if response is None:
         return None
-    user = answer["User"]
+    user = response["User"]
     return {
         "name": user["UserName"],
         "path": user["Path"],
         "arn": user["Arn"],
         "uniqueId": user["UserId"],
         "permissionsBoundary": user.get("PermissionsBoundary", {}).get("PermissionsBoundaryArn", ""),
-        "tags": unpaired(user.get("Tags", ())),
+        "tags": tags_from_list(user.get("Tags", ())),
     }
 
 
@@ -69,19 +77,21 @@ def _tag_user(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], remo
 def _delete_user(aws: Aws, id_: str, recorded: Json) -> None:
     target = {"UserName": id_}
     if recorded.get("forceDestroy") and _find_user(aws, {"name": id_}):
-        strip(aws, "user", target)
+        remove_policies(aws, "user", target)
         for key in aws.pages("iam", "list_access_keys", "AccessKeyMetadata", **target):
-            aws.find("iam", "delete_access_key", GONE, AccessKeyId=key["AccessKeyId"], **target)
+            aws.find("iam", "delete_access_key", NOT_FOUND, AccessKeyId=key["AccessKeyId"], **target)
         for group in aws.pages("iam", "list_groups_for_user", "Groups", **target):
-            aws.find("iam", "remove_user_from_group", GONE, GroupName=group["GroupName"], **target)
-        aws.find("iam", "delete_login_profile", GONE, **target)
-    with deleting(f"the user {id_}", "set forceDestroy to true and update the stack"):
-        aws.find("iam", "delete_user", GONE, **target)
+            aws.find("iam", "remove_user_from_group", NOT_FOUND, GroupName=group["GroupName"], **target)
+        aws.find("iam", "delete_login_profile", NOT_FOUND, **target)
+    with explain_delete_conflict(f"the user {id_}", "set forceDestroy to true and update the stack"):
+        aws.find("iam", "delete_user", NOT_FOUND, **target)
 
 
 def _create_key(aws: Aws, inputs: Json) -> Created:
-    answer = aws.retry(lambda: aws.call("iam", "create_access_key", UserName=inputs["user"]), is_unseen)
-    key = answer["AccessKey"]
+    response = aws.retry(
+        lambda: aws.call("iam", "create_access_key", UserName=inputs["user"]), is_not_propagated
+    )
+    key = response["AccessKey"]
     secret = key["SecretAccessKey"]
     return Created(
         id=key["AccessKeyId"],
@@ -103,16 +113,20 @@ def _read_key(aws: Aws, id_: str, recorded: Json) -> Json | None:
     try:
         keys = list(aws.pages("iam", "list_access_keys", "AccessKeyMetadata", UserName=user))
     except ServiceError as error:
-        if error.code in GONE:
+        if error.code in NOT_FOUND:
             return None
         raise
-    found = next((key for key in keys if key["AccessKeyId"] == id_), None)
-    return found and {"user": user, "status": found["Status"], "createDate": moment(found["CreateDate"])}
+    access_key = next((key for key in keys if key["AccessKeyId"] == id_), None)
+    return access_key and {
+        "user": user,
+        "status": access_key["Status"],
+        "createDate": format_time(access_key["CreateDate"]),
+    }
 
 
 def _user_of(aws: Aws, id_: str) -> str | None:
-    answer = aws.find("iam", "get_access_key_last_used", (*GONE, "AccessDenied"), AccessKeyId=id_)
-    return answer.get("UserName") if answer else None
+    response = aws.find("iam", "get_access_key_last_used", (*NOT_FOUND, "AccessDenied"), AccessKeyId=id_)
+    return response.get("UserName") if response else None
 
 
 def _update_key(aws: Aws, id_: str, change: Change) -> None:
@@ -122,7 +136,7 @@ def _update_key(aws: Aws, id_: str, change: Change) -> None:
 
 
 def _delete_key(aws: Aws, id_: str, recorded: Json) -> None:
-    aws.find("iam", "delete_access_key", GONE, UserName=recorded["user"], AccessKeyId=id_)
+    aws.find("iam", "delete_access_key", NOT_FOUND, UserName=recorded["user"], AccessKeyId=id_)
 
 
 def smtp_password(secret: str, region: str) -> str:
@@ -137,11 +151,11 @@ def smtp_password(secret: str, region: str) -> str:
 
 
 def _create_oidc(aws: Aws, inputs: Json) -> Created:
-    request = given(
+    request = non_empty(
         Url=f"https://{_without_scheme(inputs['url'])}",
         ClientIDList=inputs["clientIdLists"],
         ThumbprintList=inputs.get("thumbprintLists"),
-        Tags=pairs(inputs.get("tags") or {}),
+        Tags=tags_to_list(inputs.get("tags") or {}),
     )
     return Created(
         id=aws.call("iam", "create_open_id_connect_provider", **request)["OpenIDConnectProviderArn"]
@@ -149,19 +163,19 @@ def _create_oidc(aws: Aws, inputs: Json) -> Created:
 
 
 def _find_oidc(aws: Aws, inputs: Json) -> str | None:
-    ending = f":oidc-provider/{_without_scheme(inputs['url'])}"
-    found = aws.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
-    return next((item["Arn"] for item in found if item["Arn"].endswith(ending)), None)
+    suffix = f":oidc-provider/{_without_scheme(inputs['url'])}"
+    providers = aws.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
+    return next((item["Arn"] for item in providers if item["Arn"].endswith(suffix)), None)
 
 
 def _read_oidc(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    found = aws.find("iam", "get_open_id_connect_provider", GONE, OpenIDConnectProviderArn=id_)
-    return found and {
+    response = aws.find("iam", "get_open_id_connect_provider", NOT_FOUND, OpenIDConnectProviderArn=id_)
+    return response and {
         "arn": id_,
-        "url": _without_scheme(found["Url"]),
-        "clientIdLists": found.get("ClientIDList", []),
-        "thumbprintLists": found.get("ThumbprintList", []),
-        "tags": unpaired(found.get("Tags", ())),
+        "url": _without_scheme(response["Url"]),
+        "clientIdLists": response.get("ClientIDList", []),
+        "thumbprintLists": response.get("ThumbprintList", []),
+        "tags": tags_from_list(response.get("Tags", ())),
     }
 
 
@@ -182,14 +196,14 @@ def _tag_oidc(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], remo
 
 
 def _delete_oidc(aws: Aws, id_: str, recorded: Json) -> None:
-    aws.find("iam", "delete_open_id_connect_provider", GONE, OpenIDConnectProviderArn=id_)
+    aws.find("iam", "delete_open_id_connect_provider", NOT_FOUND, OpenIDConnectProviderArn=id_)
 
 
 def _without_scheme(url: str) -> str:
     return url.removeprefix("https://")
 
 
-_ONLY_ONCE = Prop(output=True, local=True, secret=True)
+_CREATE_ONLY_SECRET = Prop(output=True, local=True, secret=True)
 """Returned only by the create call."""
 
 USER = ResourceType(
@@ -220,8 +234,8 @@ ACCESS_KEY = ResourceType(
         "user": text(required=True, force_new=True),
         "status": text(default="Active", choices=("Active", "Inactive")),
         "createDate": OUTPUT,
-        "secret": _ONLY_ONCE,
-        "sesSmtpPasswordV4": _ONLY_ONCE,
+        "secret": _CREATE_ONLY_SECRET,
+        "sesSmtpPasswordV4": _CREATE_ONLY_SECRET,
     },
     regional=False,
     refused={"pgpKey": "remove it: the output `secret` is encrypted in the state"},

@@ -7,7 +7,7 @@ from then on.
 from collections.abc import Mapping
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import given, pairs, unpaired
+from engine.aws.api_parameters import non_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -24,25 +24,25 @@ from engine.aws.schema import (
     text,
 )
 
-_GONE = ("NotFoundException",)
+_NOT_FOUND = ("NotFoundException",)
 _DELETED = ("PendingDeletion", "PendingReplicaDeletion")
-_NO_ROTATION = (*_GONE, "UnsupportedOperationException", "KMSInvalidStateException")
+_NO_ROTATION = (*_NOT_FOUND, "UnsupportedOperationException", "KMSInvalidStateException")
 _TAG_NAMES = ("TagKey", "TagValue")
 _POLICY_NAME = "default"
 
 
 def _create_key(aws: Aws, inputs: Json) -> Created:
-    request = given(
+    request = non_empty(
         Description=inputs.get("description"),
         KeyUsage=inputs["keyUsage"],
         KeySpec=inputs["customerMasterKeySpec"],
         Policy=inputs.get("policy"),
         MultiRegion=inputs.get("multiRegion"),
         BypassPolicyLockoutSafetyCheck=inputs["bypassPolicyLockoutSafetyCheck"],
-        Tags=pairs(inputs.get("tags") or {}, *_TAG_NAMES),
+        Tags=tags_to_list(inputs.get("tags") or {}, *_TAG_NAMES),
     )
-    answer = aws.retry(lambda: aws.call("kms", "create_key", **request), _is_new_principal)
-    return Created(id=answer["KeyMetadata"]["KeyId"])
+    response = aws.retry(lambda: aws.call("kms", "create_key", **request), _is_new_principal)
+    return Created(id=response["KeyMetadata"]["KeyId"])
 
 
 def _is_new_principal(error: ServiceError) -> bool:
@@ -50,31 +50,31 @@ def _is_new_principal(error: ServiceError) -> bool:
     return error.code == "MalformedPolicyDocumentException"
 
 
-def _is_unseen(error: ServiceError) -> bool:
-    return error.code in _GONE
+def _is_not_propagated(error: ServiceError) -> bool:
+    return error.code in _NOT_FOUND
 
 
 def _complete_key(aws: Aws, id_: str, inputs: Json) -> None:
     if inputs.get("enableKeyRotation"):
-        aws.retry(lambda: _set_rotation(aws, id_, inputs), _is_unseen)
+        aws.retry(lambda: _set_rotation(aws, id_, inputs), _is_not_propagated)
     if not inputs["isEnabled"]:
-        aws.retry(lambda: aws.call("kms", "disable_key", KeyId=id_), _is_unseen)
+        aws.retry(lambda: aws.call("kms", "disable_key", KeyId=id_), _is_not_propagated)
 
 
 def _set_rotation(aws: Aws, id_: str, inputs: Json) -> None:
     if not inputs.get("enableKeyRotation"):
         aws.call("kms", "disable_key_rotation", KeyId=id_)
         return
-    period = given(RotationPeriodInDays=inputs.get("rotationPeriodInDays"))
+    period = non_empty(RotationPeriodInDays=inputs.get("rotationPeriodInDays"))
     aws.call("kms", "enable_key_rotation", KeyId=id_, **period)
 
 
 def _read_key(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    answer = aws.find("kms", "describe_key", _GONE, KeyId=id_)
-    if answer is None or answer["KeyMetadata"]["KeyState"] in _DELETED:
+    response = aws.find("kms", "describe_key", _NOT_FOUND, KeyId=id_)
+    if response is None or response["KeyMetadata"]["KeyState"] in _DELETED:
         return None
-    key = answer["KeyMetadata"]
-    policy = aws.find("kms", "get_key_policy", _GONE, KeyId=id_, PolicyName=_POLICY_NAME) or {}
+    key = response["KeyMetadata"]
+    policy = aws.find("kms", "get_key_policy", _NOT_FOUND, KeyId=id_, PolicyName=_POLICY_NAME) or {}
     rotation = aws.find("kms", "get_key_rotation_status", _NO_ROTATION, KeyId=id_) or {}
     tags = aws.pages("kms", "list_resource_tags", "Tags", KeyId=id_)
     return {
@@ -88,7 +88,7 @@ def _read_key(aws: Aws, id_: str, recorded: Json) -> Json | None:
         "policy": policy.get("Policy", ""),
         "enableKeyRotation": rotation.get("KeyRotationEnabled", False),
         "rotationPeriodInDays": rotation.get("RotationPeriodInDays", 0),
-        "tags": unpaired(tags, *_TAG_NAMES),
+        "tags": tags_from_list(tags, *_TAG_NAMES),
     }
 
 
@@ -115,18 +115,18 @@ def _tag_key(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], remov
     if removed:
         aws.call("kms", "untag_resource", KeyId=id_, TagKeys=removed)
     if added:
-        aws.call("kms", "tag_resource", KeyId=id_, Tags=pairs(added, *_TAG_NAMES))
+        aws.call("kms", "tag_resource", KeyId=id_, Tags=tags_to_list(added, *_TAG_NAMES))
 
 
 def _delete_key(aws: Aws, id_: str, recorded: Json) -> None:
-    window = given(PendingWindowInDays=recorded.get("deletionWindowInDays") or None)
+    window = non_empty(PendingWindowInDays=recorded.get("deletionWindowInDays") or None)
     # A key that is already scheduled for deletion responds with an invalid state.
-    aws.find("kms", "schedule_key_deletion", (*_GONE, "KMSInvalidStateException"), KeyId=id_, **window)
+    aws.find("kms", "schedule_key_deletion", (*_NOT_FOUND, "KMSInvalidStateException"), KeyId=id_, **window)
 
 
 def _create_alias(aws: Aws, inputs: Json) -> Created:
     request = {"AliasName": inputs["name"], "TargetKeyId": inputs["targetKeyId"]}
-    aws.retry(lambda: aws.call("kms", "create_alias", **request), _is_unseen)
+    aws.retry(lambda: aws.call("kms", "create_alias", **request), _is_not_propagated)
     return Created(id=inputs["name"])
 
 
@@ -141,10 +141,10 @@ def _alias(aws: Aws, name: str) -> Json | None:
 
 
 def _read_alias(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    found = _alias(aws, id_)
-    if found is None:
+    alias = _alias(aws, id_)
+    if alias is None:
         return None
-    arn, key = found["AliasArn"], found.get("TargetKeyId", "")
+    arn, key = alias["AliasArn"], alias.get("TargetKeyId", "")
     key_arn = f"{arn.removesuffix(id_)}key/{key}"
     return {"name": id_, "arn": arn, "targetKeyId": key, "targetKeyArn": key_arn}
 
@@ -154,7 +154,7 @@ def _update_alias(aws: Aws, id_: str, change: Change) -> None:
 
 
 def _delete_alias(aws: Aws, id_: str, recorded: Json) -> None:
-    aws.find("kms", "delete_alias", _GONE, AliasName=id_)
+    aws.find("kms", "delete_alias", _NOT_FOUND, AliasName=id_)
 
 
 def _key_id(value: str) -> str:

@@ -15,8 +15,8 @@ _SORTED_SELECTIONS = ("tagPrefixList", "tagPatternList")
 
 
 def policy(text: str) -> Any:
-    """Return an IAM policy's canonical form. Other texts are returned unchanged."""
-    parsed = _parsed(text)
+    """Return an IAM policy's canonical form. Other strings are returned unchanged."""
+    parsed = _parse_json(text)
     if not isinstance(parsed, dict):
         return parsed
     statements = [_statement(item) for item in _list(parsed.get("Statement", []))]
@@ -26,15 +26,15 @@ def policy(text: str) -> Any:
 
 def lifecycle_policy(text: str) -> Any:
     """Return an ECR lifecycle policy's canonical form: rules by priority, sorted tags, no empty members."""
-    parsed = _parsed(text)
+    parsed = _parse_json(text)
     if not isinstance(parsed, dict) or not isinstance(parsed.get("rules"), list):
         return parsed
     return {**parsed, "rules": sorted(map(_lifecycle_rule, parsed["rules"]), key=_priority)}
 
 
 def plain(text: str) -> Any:
-    """Return a JSON document's canonical form, in which numbers and booleans equal their texts."""
-    return _scalars(_parsed(text))
+    """Return a JSON document's canonical form, in which numbers and booleans equal their strings."""
+    return _scalars(_parse_json(text))
 
 
 def _statement(statement: Any) -> Any:
@@ -109,7 +109,7 @@ def _order(value: Any) -> str:
     return json.dumps(value, sort_keys=True)
 
 
-def _parsed(text: Any) -> Any:
+def _parse_json(text: Any) -> Any:
     try:
         return json.loads(text) if isinstance(text, str) else text
     except ValueError:

@@ -22,13 +22,13 @@ _PRINCIPALS = (("principals", "Principal"), ("notPrincipals", "NotPrincipal"))
 
 def policy_document(args: Json) -> Json:
     """Return the arguments with `json`, `minifiedJson` and `id`. Raises ProviderError for duplicate Sids."""
-    own = _merged([], [_statement(item) for item in args.get("statements") or ()], replace=False)
+    inline = _merge_statements([], [_statement(item) for item in args.get("statements") or ()], replace=False)
     merged: list[Json] = []
     for source in args.get("sourcePolicyDocuments") or ():
-        merged = _merged(merged, _statements_of(source), replace=False)
-    merged = _merged(merged, own, replace=True)
+        merged = _merge_statements(merged, _statements_of(source), replace=False)
+    merged = _merge_statements(merged, inline, replace=True)
     for override in args.get("overridePolicyDocuments") or ():
-        merged = _merged(merged, _statements_of(override), replace=True)
+        merged = _merge_statements(merged, _statements_of(override), replace=True)
     policy_id = args.get("policyId")
     head = {"Version": args.get("version") or _VERSION, **({"Id": policy_id} if policy_id else {})}
     document: Json = {**head, "Statement": merged}
@@ -59,32 +59,32 @@ def _items(values: list[str]) -> Any:
 
 
 def _variables(value: str) -> str:
-    """Return a text with IAM variables.
+    """Return a string with IAM variables.
 
-    They are given as `&{...}`, so that other tools do not expand them.
+    They are written as `&{...}`, so that other tools do not expand them.
     """
     return value.replace("&{", "${")
 
 
 def _principal(principals: list[Json]) -> Any:
-    found: dict[str, list[str]] = {}
+    by_type: dict[str, list[str]] = {}
     for item in principals:
-        found.setdefault(item["type"], []).extend(item["identifiers"])
-    if found == {"*": ["*"]}:
+        by_type.setdefault(item["type"], []).extend(item["identifiers"])
+    if by_type == {"*": ["*"]}:
         return "*"
-    return {kind: _items(found[kind]) for kind in sorted(found)}
+    return {kind: _items(by_type[kind]) for kind in sorted(by_type)}
 
 
 def _conditions(conditions: list[Json]) -> Json:
-    found: dict[str, dict[str, list[str]]] = {}
+    by_test: dict[str, dict[str, list[str]]] = {}
     for item in conditions:
         values = map(_variables, item["values"])
-        found.setdefault(item["test"], {}).setdefault(item["variable"], []).extend(values)
+        by_test.setdefault(item["test"], {}).setdefault(item["variable"], []).extend(values)
     return {
         test: {
             variable: values[0] if len(values) == 1 else values for variable, values in sorted(tests.items())
         }
-        for test, tests in sorted(found.items())
+        for test, tests in sorted(by_test.items())
     }
 
 
@@ -96,7 +96,7 @@ def _statements_of(text: str) -> list[Json]:
     return statements if isinstance(statements, list) else [statements]
 
 
-def _merged(before: list[Json], added: list[Json], *, replace: bool) -> list[Json]:
+def _merge_statements(before: list[Json], added: list[Json], *, replace: bool) -> list[Json]:
     """Return both lists of statements as one.
 
     A statement with the Sid of an earlier one replaces it, or raises ProviderError without `replace`.
@@ -104,11 +104,11 @@ def _merged(before: list[Json], added: list[Json], *, replace: bool) -> list[Jso
     result = list(before)
     for statement in added:
         sid = statement.get("Sid")
-        places = [index for index, known in enumerate(result) if sid and known.get("Sid") == sid]
-        if places and not replace:
+        positions = [index for index, existing in enumerate(result) if sid and existing.get("Sid") == sid]
+        if positions and not replace:
             raise ProviderError(f"two statements have the Sid {sid!r}; each Sid must be unique")
-        if places:
-            result[places[0]] = statement
+        if positions:
+            result[positions[0]] = statement
         else:
             result.append(statement)
     return result

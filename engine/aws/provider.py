@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from engine.aws import diff, functions
-from engine.aws.check import checked
+from engine.aws.check import check_inputs
 from engine.aws.client import Aws, ServiceError, Session
 from engine.aws.config import Settings, check_settings, checked_settings, diff_settings, settings_of
-from engine.aws.diff import DEFAULTS, planned
+from engine.aws.diff import DEFAULTS, preview_outputs
 from engine.aws.refresh import imported_inputs, refreshed_inputs
 from engine.aws.schema import Change, Created, Json, ResourceType
-from engine.aws.types import TYPES, refusal
+from engine.aws.types import TYPES, unsupported_type_message
 from engine.provider import (
     CREATION_ID,
     CheckFailure,
@@ -40,7 +40,7 @@ _TIMEOUT_SECONDS: Final = 1200.0
 """Seconds for one call without customTimeouts. terraform's default for resources."""
 _SETTLING_SECONDS: Final = 10.0
 """Seconds for which a read after a write is repeated until it shows the new values."""
-_FIRST_ERROR: Final = 500
+_MIN_SERVER_ERROR: Final = 500
 CREATION_TAG: Final = "engine.notifi.network/creation-id"
 """The tag that proves which create call made a resource. It is never recorded, so it causes no diff."""
 _MAX_TAGS: Final = 50
@@ -74,9 +74,9 @@ class AwsProvider:
         token = parse(urn).type
         kind = TYPES.get(token)
         if kind is None:
-            return CheckResult(inputs=news, failures=(CheckFailure("", refusal(token)),))
+            return CheckResult(inputs=news, failures=(CheckFailure("", unsupported_type_message(token)),))
         tags = dict(self._settings.default_tags)
-        return checked(kind, urn=urn, olds=olds, news=news, seed=random_seed, default_tags=tags)
+        return check_inputs(kind, urn=urn, olds=olds, news=news, seed=random_seed, default_tags=tags)
 
     def diff(
         self,
@@ -106,19 +106,21 @@ class AwsProvider:
         """Create the resource, and return its present state. A preview makes no calls."""
         kind = _kind(urn)
         if preview:
-            return CreateResult(id="", outputs=_marked(kind, planned(kind, {}, _without_defaults(inputs))))
+            return CreateResult(
+                id="", outputs=_mark_secrets(kind, preview_outputs(kind, {}, _without_defaults(inputs)))
+            )
         plain = _plain(inputs)
         aws = self._aws(plain.get("region"), timeout)
         sent = _with_creation_tag(plain, inputs.get(CREATION_ID))
-        created = _answered(lambda: kind.create(aws, sent))
-        known = {**plain, **created.outputs}
+        created = _call_create(lambda: kind.create(aws, sent))
+        known_values = {**plain, **created.outputs}
         try:
             if kind.complete:
                 kind.complete(aws, created.id, sent)
-            outputs = self._outputs(kind, aws, created.id, known, plain)
+            outputs = self._read_until_consistent(kind, aws, created.id, known_values, plain)
         except (ProviderError, OutcomeUnknown) as error:
             # The resource exists. Its present state is recorded, and the next update completes it.
-            raise self._create_error(kind, aws, created.id, known, error) from error
+            raise self._create_error(kind, aws, created.id, known_values, error) from error
         return CreateResult(id=created.id, outputs=outputs)
 
     def can_mark(self, *, urn: str, inputs: Properties) -> bool:
@@ -128,8 +130,8 @@ class AwsProvider:
         """
         kind = _kind(urn)
         tags = unwrap(inputs.get("tags"))
-        has_room = isinstance(tags, dict) and 0 < len(tags) < _MAX_TAGS
-        return has_room and kind.find is not None and not _has_generated_name(kind, inputs)
+        fits_another_tag = isinstance(tags, dict) and 0 < len(tags) < _MAX_TAGS
+        return fits_another_tag and kind.find is not None and not _has_generated_name(kind, inputs)
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
         """Return the resource that has the generated name or the creation id of these inputs.
@@ -141,18 +143,18 @@ class AwsProvider:
         if kind.find is None:
             return None
         aws = self._aws(plain.get("region"), None)
-        with _reading():
+        with _read_only_errors():
             id_ = kind.find(aws, plain)
-            found = kind.read(aws, id_, plain) if id_ else None
-        if id_ is None or found is None:
+            live = kind.read(aws, id_, plain) if id_ else None
+        if id_ is None or live is None:
             return None
         if not _has_generated_name(kind, inputs):
-            tag = (found.get("tags") or {}).get(CREATION_TAG)
+            tag = (live.get("tags") or {}).get(CREATION_TAG)
             if tag is None:
                 raise OwnerUnknown(id_)
             if tag != inputs.get(CREATION_ID):
                 return None
-        return CreateResult(id=id_, outputs=self._merged(kind, aws, found, plain))
+        return CreateResult(id=id_, outputs=self._merge_outputs(kind, aws, live, plain))
 
     def update(
         self,
@@ -169,15 +171,15 @@ class AwsProvider:
         """Change the differing properties, and return the resource's present state."""
         kind, old, plain = _kind(urn), unwrap(old_outputs), _plain(news)
         if preview:
-            return _marked(kind, planned(kind, old_outputs, _without_defaults(news)))
+            return _mark_secrets(kind, preview_outputs(kind, old_outputs, _without_defaults(news)))
         names = frozenset(diff.compare(kind, old, plain, ignore_changes).diffs)
         aws = self._aws(old.get("region") or plain.get("region"), timeout)
-        kept = {
+        local_outputs = {
             name: old[name] for name, prop in kind.props.items() if prop.output and prop.local and name in old
         }
         try:
-            self._change(kind, aws, id, Change(old=old, new=plain, names=names))
-            return self._outputs(kind, aws, id, {**kept, **plain}, plain)
+            self._apply_change(kind, aws, id, Change(old=old, new=plain, names=names))
+            return self._read_until_consistent(kind, aws, id, {**local_outputs, **plain}, plain)
         except (ServiceError, OutcomeUnknown) as error:
             raise self._update_error(kind, aws, id, old, error) from error
 
@@ -207,26 +209,28 @@ class AwsProvider:
         kind = _kind(urn)
         recorded = {**_plain(inputs), **unwrap(outputs)}
         aws = self._aws(recorded.get("region"), timeout)
-        with _reading():
-            found = kind.read(aws, id, recorded)
-        if found is None:
+        with _read_only_errors():
+            live = kind.read(aws, id, recorded)
+        if live is None:
             return ReadResult(id=None)
-        merged = self._merged(kind, aws, found, recorded)
+        merged = self._merge_outputs(kind, aws, live, recorded)
         plain = unwrap(merged)
         if outputs:
             return ReadResult(id=id, inputs=refreshed_inputs(kind, inputs, plain), outputs=merged)
         complete = {**_local_defaults(kind), **plain}
         return ReadResult(
-            id=id, inputs=_marked(kind, imported_inputs(kind, complete)), outputs=_marked(kind, complete)
+            id=id,
+            inputs=_mark_secrets(kind, imported_inputs(kind, complete)),
+            outputs=_mark_secrets(kind, complete),
         )
 
     def invoke(self, token: str, args: Properties) -> Properties:
         """Call a function of `functions.FUNCTIONS`."""
         plain = unwrap(args)
-        with _reading():
+        with _read_only_errors():
             return functions.call(self._aws(plain.get("region"), None), token, plain)
 
-    def _change(self, kind: ResourceType, aws: Aws, id_: str, change: Change) -> None:
+    def _apply_change(self, kind: ResourceType, aws: Aws, id_: str, change: Change) -> None:
         if change.touches("tags") and kind.tag:
             before, after = change.old.get("tags") or {}, change.new.get("tags") or {}
             added = {name: value for name, value in after.items() if before.get(name) != value}
@@ -236,43 +240,49 @@ class AwsProvider:
         if stored and kind.update:
             kind.update(aws, id_, change)
 
-    def _outputs(self, kind: ResourceType, aws: Aws, id_: str, known: Json, wanted: Json) -> Properties:
+    def _read_until_consistent(
+        self, kind: ResourceType, aws: Aws, id_: str, known_values: Json, desired: Json
+    ) -> Properties:
         """Read until the service shows the new values, or for at most 10 seconds. Returns the last result."""
         latest: list[Properties] = []
 
-        def settled() -> bool:
-            found = kind.read(aws, id_, known)
-            if found is None:
+        def is_consistent() -> bool:
+            live = kind.read(aws, id_, known_values)
+            if live is None:
                 return False
-            latest[:] = [self._merged(kind, aws, found, known)]
-            return not diff.compare(kind, unwrap(latest[0]), wanted).changes
+            latest[:] = [self._merge_outputs(kind, aws, live, known_values)]
+            return not diff.compare(kind, unwrap(latest[0]), desired).changes
 
-        aws.wait(settled, _SETTLING_SECONDS)
+        aws.wait(is_consistent, _SETTLING_SECONDS)
         if not latest:
             raise ProviderError(f"{id_} was written, but AWS does not return it yet; refresh the stack later")
         return latest[0]
 
-    def _merged(self, kind: ResourceType, aws: Aws, found: Json, recorded: Json) -> Properties:
+    def _merge_outputs(self, kind: ResourceType, aws: Aws, live: Json, recorded: Json) -> Properties:
         """Return outputs from the service and the state, without ignored tags and the creation tag."""
         local = {name: recorded[name] for name, prop in kind.props.items() if prop.local and name in recorded}
-        result = {**local, **diff.settled(kind, found, recorded)}
+        result = {**local, **diff.preserve_equivalent_documents(kind, live, recorded)}
         if "tags" in result:
             tags = {name: value for name, value in result["tags"].items() if not self._settings.ignores(name)}
             tags.pop(CREATION_TAG, None)
             result |= {"tags": tags, "tagsAll": tags}
         if kind.regional:
             result["region"] = aws.region
-        return _marked(kind, result)
+        return _mark_secrets(kind, result)
 
     def _create_error(
-        self, kind: ResourceType, aws: Aws, id_: str, known: Json, error: Exception
+        self, kind: ResourceType, aws: Aws, id_: str, known_values: Json, error: Exception
     ) -> PartialFailure:
         """Return the error for an incomplete resource, with its present state if that is readable."""
         try:
-            found = kind.read(aws, id_, known)
+            live = kind.read(aws, id_, known_values)
         except (ProviderError, OutcomeUnknown):
-            found = None
-        outputs = _marked(kind, known) if found is None else self._merged(kind, aws, found, known)
+            live = None
+        outputs = (
+            _mark_secrets(kind, known_values)
+            if live is None
+            else self._merge_outputs(kind, aws, live, known_values)
+        )
         return PartialFailure(id=id_, outputs=outputs, reasons=(str(error),))
 
     def _update_error(
@@ -283,12 +293,12 @@ class AwsProvider:
         It depends on whether the resource is now missing, changed or unchanged.
         """
         try:
-            found = kind.read(aws, id_, old)
+            live = kind.read(aws, id_, old)
         except (ProviderError, OutcomeUnknown):
-            return PartialFailure(id=id_, outputs=_marked(kind, old), reasons=(str(error),))
-        if found is None:
+            return PartialFailure(id=id_, outputs=_mark_secrets(kind, old), reasons=(str(error),))
+        if live is None:
             return ResourceGone(str(error))
-        outputs = self._merged(kind, aws, found, old)
+        outputs = self._merge_outputs(kind, aws, live, old)
         if unwrap(outputs) != old or isinstance(error, OutcomeUnknown):
             return PartialFailure(id=id_, outputs=outputs, reasons=(str(error),))
         return error
@@ -314,7 +324,7 @@ class AwsProvider:
 
 
 @contextlib.contextmanager
-def _reading() -> Iterator[None]:
+def _read_only_errors() -> Iterator[None]:
     """Convert OutcomeUnknown to ProviderError, because a read changes nothing."""
     try:
         yield
@@ -325,7 +335,7 @@ def _reading() -> Iterator[None]:
 def _kind(urn: str) -> ResourceType:
     token = parse(urn).type
     if token not in TYPES:
-        raise ProviderError(refusal(token))
+        raise ProviderError(unsupported_type_message(token))
     return TYPES[token]
 
 
@@ -338,7 +348,7 @@ def _without_defaults(inputs: Properties) -> Properties:
     return {name: value for name, value in inputs.items() if name not in (DEFAULTS, CREATION_ID)}
 
 
-def _marked(kind: ResourceType, outputs: Properties) -> Properties:
+def _mark_secrets(kind: ResourceType, outputs: Properties) -> Properties:
     """Return properties with the secret ones wrapped."""
     return {
         name: Secret(value)
@@ -358,12 +368,12 @@ def _local_defaults(kind: ResourceType) -> Json:
     }
 
 
-def _answered(create: Callable[[], Created]) -> Created:
+def _call_create(create: Callable[[], Created]) -> Created:
     """Create a resource. After an error of the server the outcome is unknown."""
     try:
         return create()
     except ServiceError as error:
-        if error.status >= _FIRST_ERROR:
+        if error.status >= _MIN_SERVER_ERROR:
             raise OutcomeUnknown(str(error)) from error
         raise
 

@@ -1,4 +1,4 @@
-"""`aws:s3/bucket:Bucket`. Its settings are separate resources (`s3_settings`).
+"""`aws:s3/bucket:Bucket`. Its settings are separate resources (`s3_bucket_settings`).
 
 terraform: internal/service/s3/bucket.go. The deprecated properties for these settings are rejected here, and
 the outputs do not repeat them (versioning, grants, ...).
@@ -7,12 +7,12 @@ the outputs do not repeat them (versioning, grants, ...).
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from engine.aws.api_parameters import pairs, unpaired
+from engine.aws.api_parameters import tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import OUTPUT, Autoname, Created, Json, ResourceType, flag, regional, tagged, text
 from engine.provider import ProviderError
 
-GONE = ("NoSuchBucket", "NotFound", "404")
+NOT_FOUND = ("NoSuchBucket", "NotFound", "404")
 _NO_TAGS = ("NoSuchTagSet", "NoSuchTagSetError")
 _NO_LOCK = ("ObjectLockConfigurationNotFoundError", "NotImplemented", "MethodNotAllowed")
 _FIRST_REGION = "us-east-1"
@@ -42,16 +42,16 @@ def complete(aws: Aws, id_: str, inputs: Json) -> None:
 
 def find(aws: Aws, inputs: Json) -> str | None:
     """Return the name if the bucket exists. Raises ServiceError if it belongs to another account."""
-    found = aws.find("s3", "head_bucket", GONE, Bucket=inputs["bucket"])
-    return None if found is None else str(inputs["bucket"])
+    response = aws.find("s3", "head_bucket", NOT_FOUND, Bucket=inputs["bucket"])
+    return None if response is None else str(inputs["bucket"])
 
 
 def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
     """Return the bucket's own properties."""
-    head = aws.find("s3", "head_bucket", GONE, Bucket=id_)
+    head = aws.find("s3", "head_bucket", NOT_FOUND, Bucket=id_)
     if head is None:
         return None
-    tags = aws.find("s3", "get_bucket_tagging", (*_NO_TAGS, *GONE), Bucket=id_) or {}
+    tags = aws.find("s3", "get_bucket_tagging", (*_NO_TAGS, *NOT_FOUND), Bucket=id_) or {}
     return {
         "bucket": id_,
         "arn": f"arn:{aws.partition}:s3:::{id_}",
@@ -59,16 +59,16 @@ def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
         "bucketRegion": head.get("BucketRegion") or aws.region,
         "bucketRegionalDomainName": f"{id_}.s3.{aws.region}.{aws.dns_suffix}",
         "objectLockEnabled": _is_locked(aws, id_, recorded),
-        "tags": unpaired(tags.get("TagSet", ())),
+        "tags": tags_from_list(tags.get("TagSet", ())),
     }
 
 
 def tag(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: list[str]) -> None:
     """Write all tags, because S3 cannot change single ones."""
-    present = (read(aws, id_, recorded) or {}).get("tags", {})
-    wanted = {name: value for name, value in {**present, **added}.items() if name not in removed}
-    if wanted:
-        aws.retry(lambda: _put_tags(aws, id_, wanted), is_conflict)
+    current = (read(aws, id_, recorded) or {}).get("tags", {})
+    desired = {name: value for name, value in {**current, **added}.items() if name not in removed}
+    if desired:
+        aws.retry(lambda: _put_tags(aws, id_, desired), is_conflict)
     else:
         aws.call("s3", "delete_bucket_tagging", Bucket=id_)
 
@@ -78,7 +78,7 @@ def delete(aws: Aws, id_: str, recorded: Json) -> None:
     if recorded.get("forceDestroy"):
         delete_versions(aws, id_, locked=bool(recorded.get("objectLockEnabled")))
     try:
-        aws.find("s3", "delete_bucket", GONE, Bucket=id_)
+        aws.find("s3", "delete_bucket", NOT_FOUND, Bucket=id_)
     except ServiceError as error:
         if error.code != "BucketNotEmpty":
             raise
@@ -97,11 +97,11 @@ def delete_versions(aws: Aws, bucket: str, key: str | None = None, *, locked: bo
     count = 0
     for batch in _batches(aws, bucket, key):
         objects = {"Objects": batch, "Quiet": True}
-        answer = aws.call("s3", "delete_objects", Bucket=bucket, Delete=objects, **bypass)
-        if refused := answer.get("Errors"):
-            first = refused[0]
+        response = aws.call("s3", "delete_objects", Bucket=bucket, Delete=objects, **bypass)
+        if failures := response.get("Errors"):
+            first = failures[0]
             raise ProviderError(
-                f"cannot delete {len(refused)} objects in the bucket {bucket}; the first is "
+                f"cannot delete {len(failures)} objects in the bucket {bucket}; the first is "
                 f"{first.get('Key')}: {first.get('Code')} {first.get('Message')}"
             )
         count += len(batch)
@@ -120,11 +120,11 @@ def _batches(aws: Aws, bucket: str, key: str | None) -> Iterator[list[dict[str, 
     """
     prefix = {"Prefix": key} if key is not None else {}
     while True:
-        page = aws.find("s3", "list_object_versions", GONE, Bucket=bucket, **prefix) or {}
-        found = [*page.get("Versions", ()), *page.get("DeleteMarkers", ())]
+        page = aws.find("s3", "list_object_versions", NOT_FOUND, Bucket=bucket, **prefix) or {}
+        versions = [*page.get("Versions", ()), *page.get("DeleteMarkers", ())]
         batch = [
             {"Key": item["Key"], "VersionId": item["VersionId"]}
-            for item in found
+            for item in versions
             if key in (None, item["Key"])
         ]
         if not batch:
@@ -133,15 +133,15 @@ def _batches(aws: Aws, bucket: str, key: str | None) -> Iterator[list[dict[str, 
 
 
 def _put_tags(aws: Aws, bucket: str, tags: Mapping[str, str]) -> Json:
-    return aws.call("s3", "put_bucket_tagging", Bucket=bucket, Tagging={"TagSet": pairs(tags)})
+    return aws.call("s3", "put_bucket_tagging", Bucket=bucket, Tagging={"TagSet": tags_to_list(tags)})
 
 
 def _is_locked(aws: Aws, bucket: str, recorded: Json) -> bool:
     """Return whether object lock is on. It cannot change, so that a recorded value is used."""
     if "objectLockEnabled" in recorded and "arn" in recorded:
         return bool(recorded["objectLockEnabled"])
-    answer = aws.find("s3", "get_object_lock_configuration", (*_NO_LOCK, *GONE), Bucket=bucket) or {}
-    return bool(answer.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled") == "Enabled")
+    response = aws.find("s3", "get_object_lock_configuration", (*_NO_LOCK, *NOT_FOUND), Bucket=bucket) or {}
+    return bool(response.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled") == "Enabled")
 
 
 _SETTINGS = {

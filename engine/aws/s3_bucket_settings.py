@@ -8,9 +8,9 @@ from collections.abc import Callable
 from typing import Any
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import from_api, given, to_api
+from engine.aws.api_parameters import from_api, non_empty, to_api
 from engine.aws.client import Aws, ServiceError
-from engine.aws.s3_bucket import GONE, is_conflict
+from engine.aws.s3_bucket import NOT_FOUND, is_conflict
 from engine.aws.schema import (
     Change,
     Created,
@@ -41,19 +41,19 @@ def _setting(
     """Declare a setting. Its id is the bucket's name, followed by a comma and the expected owner if given."""
 
     def create(aws: Aws, inputs: Json) -> Created:
-        aws.retry(lambda: put(aws, inputs), _is_passing)
+        aws.retry(lambda: put(aws, inputs), _is_transient)
         return Created(id=",".join(filter(None, (inputs["bucket"], inputs.get("expectedBucketOwner")))))
 
     def update(aws: Aws, id_: str, change: Change) -> None:
-        aws.retry(lambda: put(aws, change.new), _is_passing)
+        aws.retry(lambda: put(aws, change.new), _is_transient)
 
     def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
         name, _, owner = id_.partition(",")
-        found = get(aws, {"bucket": name, "expectedBucketOwner": owner})
+        properties = get(aws, {"bucket": name, "expectedBucketOwner": owner})
         return (
             None
-            if found is None
-            else {"bucket": name, **({"expectedBucketOwner": owner} if owner else {}), **found}
+            if properties is None
+            else {"bucket": name, **({"expectedBucketOwner": owner} if owner else {}), **properties}
         )
 
     def delete(aws: Aws, id_: str, recorded: Json) -> None:
@@ -69,7 +69,7 @@ def _is_busy(error: ServiceError) -> bool:
     return error.code == "OperationAborted"
 
 
-def _is_passing(error: ServiceError) -> bool:
+def _is_transient(error: ServiceError) -> bool:
     """Return whether the error may come from a new bucket or principal that AWS does not see yet."""
     return is_conflict(error) or (error.code == "MalformedPolicy" and "rincipal" in error.message)
 
@@ -80,26 +80,26 @@ def _target(inputs: Json) -> dict[str, str]:
 
 
 def _put_versioning(aws: Aws, inputs: Json) -> None:
-    wanted = inputs["versioningConfiguration"]
-    if wanted["status"] == "Disabled":  # the initial state of buckets, which cannot be set
+    desired = inputs["versioningConfiguration"]
+    if desired["status"] == "Disabled":  # the initial state of buckets, which cannot be set
         return
     mfa = {"MFA": inputs["mfa"]} if inputs.get("mfa") else {}
-    configuration = to_api(_VERSIONING_FIELDS, wanted)
+    configuration = to_api(_VERSIONING_FIELDS, desired)
     aws.call("s3", "put_bucket_versioning", VersioningConfiguration=configuration, **_target(inputs), **mfa)
 
 
 def _get_versioning(aws: Aws, inputs: Json) -> Json | None:
-    answer = aws.find("s3", "get_bucket_versioning", GONE, **_target(inputs))
-    if answer is None:
+    response = aws.find("s3", "get_bucket_versioning", NOT_FOUND, **_target(inputs))
+    if response is None:
         return None
-    return {"versioningConfiguration": from_api(_VERSIONING_FIELDS, {"Status": "Disabled", **answer})}
+    return {"versioningConfiguration": from_api(_VERSIONING_FIELDS, {"Status": "Disabled", **response})}
 
 
 def _suspend_versioning(aws: Aws, inputs: Json) -> None:
     if (inputs.get("versioningConfiguration") or {}).get("status") == "Disabled":
         return
     suspended = {"Status": "Suspended"}
-    aws.find("s3", "put_bucket_versioning", GONE, VersioningConfiguration=suspended, **_target(inputs))
+    aws.find("s3", "put_bucket_versioning", NOT_FOUND, VersioningConfiguration=suspended, **_target(inputs))
 
 
 def _cannot_be_disabled(old: Json, new: Json) -> str | None:
@@ -121,12 +121,12 @@ def _put_encryption(aws: Aws, inputs: Json) -> None:
 
 
 def _get_encryption(aws: Aws, inputs: Json) -> Json | None:
-    gone = (*GONE, "ServerSideEncryptionConfigurationNotFoundError")
-    answer = aws.find("s3", "get_bucket_encryption", gone, **_target(inputs))
-    if answer is None:
+    not_found = (*NOT_FOUND, "ServerSideEncryptionConfigurationNotFoundError")
+    response = aws.find("s3", "get_bucket_encryption", not_found, **_target(inputs))
+    if response is None:
         return None
-    rules = answer["ServerSideEncryptionConfiguration"]["Rules"]
-    return {"rules": [_encryption_rule_found(rule) for rule in rules]}
+    rules = response["ServerSideEncryptionConfiguration"]["Rules"]
+    return {"rules": [_encryption_rule_from_api(rule) for rule in rules]}
 
 
 def _encryption_rule(rule: Json) -> Json:
@@ -136,14 +136,14 @@ def _encryption_rule(rule: Json) -> Json:
     return {**result, **({"BlockedEncryptionTypes": {"EncryptionType": blocked}} if blocked else {})}
 
 
-def _encryption_rule_found(rule: Json) -> Json:
+def _encryption_rule_from_api(rule: Json) -> Json:
     blocked = rule.get("BlockedEncryptionTypes", {}).get("EncryptionType")
     return from_api(_ENCRYPTION_FIELDS, {**rule, "BlockedEncryptionTypes": blocked})
 
 
-def _remove(operation: str, *more_gone: str) -> Put:
+def _remove(operation: str, *not_found_codes: str) -> Put:
     def remove(aws: Aws, inputs: Json) -> None:
-        aws.find("s3", operation, (*GONE, *more_gone), **_target(inputs))
+        aws.find("s3", operation, (*NOT_FOUND, *not_found_codes), **_target(inputs))
 
     return remove
 
@@ -154,10 +154,12 @@ def _put_public_access(aws: Aws, inputs: Json) -> None:
 
 
 def _get_public_access(aws: Aws, inputs: Json) -> Json | None:
-    gone = (*GONE, "NoSuchPublicAccessBlockConfiguration")
-    answer = aws.find("s3", "get_public_access_block", gone, **_target(inputs))
+    not_found = (*NOT_FOUND, "NoSuchPublicAccessBlockConfiguration")
+    response = aws.find("s3", "get_public_access_block", not_found, **_target(inputs))
     return (
-        None if answer is None else from_api(_PUBLIC_ACCESS_FIELDS, answer["PublicAccessBlockConfiguration"])
+        None
+        if response is None
+        else from_api(_PUBLIC_ACCESS_FIELDS, response["PublicAccessBlockConfiguration"])
     )
 
 
@@ -172,12 +174,12 @@ def _put_ownership(aws: Aws, inputs: Json) -> None:
 
 
 def _get_ownership(aws: Aws, inputs: Json) -> Json | None:
-    gone = (*GONE, "OwnershipControlsNotFoundError")
-    answer = aws.find("s3", "get_bucket_ownership_controls", gone, **_target(inputs))
+    not_found = (*NOT_FOUND, "OwnershipControlsNotFoundError")
+    response = aws.find("s3", "get_bucket_ownership_controls", not_found, **_target(inputs))
     return (
         None
-        if answer is None
-        else {"rule": from_api(_OWNERSHIP_FIELDS, answer["OwnershipControls"]["Rules"][0])}
+        if response is None
+        else {"rule": from_api(_OWNERSHIP_FIELDS, response["OwnershipControls"]["Rules"][0])}
     )
 
 
@@ -186,14 +188,14 @@ def _put_policy(aws: Aws, inputs: Json) -> None:
 
 
 def _get_policy(aws: Aws, inputs: Json) -> Json | None:
-    answer = aws.find("s3", "get_bucket_policy", (*GONE, "NoSuchBucketPolicy"), **_target(inputs))
-    return None if answer is None else {"policy": answer["Policy"]}
+    response = aws.find("s3", "get_bucket_policy", (*NOT_FOUND, "NoSuchBucketPolicy"), **_target(inputs))
+    return None if response is None else {"policy": response["Policy"]}
 
 
 def _put_lifecycle(aws: Aws, inputs: Json) -> None:
     # S3 rejects a rule without filter and prefix. The empty prefix matches every object.
     rules = [{**_lifecycle_filter(rule), **to_api(_LIFECYCLE_FIELDS, rule)} for rule in inputs["rules"]]
-    request = given(TransitionDefaultMinimumObjectSize=inputs.get("transitionDefaultMinimumObjectSize"))
+    request = non_empty(TransitionDefaultMinimumObjectSize=inputs.get("transitionDefaultMinimumObjectSize"))
     request |= {"LifecycleConfiguration": {"Rules": rules}}
     aws.call("s3", "put_bucket_lifecycle_configuration", **_target(inputs), **request)
 
@@ -203,12 +205,12 @@ def _lifecycle_filter(rule: Json) -> Json:
 
 
 def _get_lifecycle(aws: Aws, inputs: Json) -> Json | None:
-    gone = (*GONE, "NoSuchLifecycleConfiguration")
-    answer = aws.find("s3", "get_bucket_lifecycle_configuration", gone, **_target(inputs))
-    if answer is None:
+    not_found = (*NOT_FOUND, "NoSuchLifecycleConfiguration")
+    response = aws.find("s3", "get_bucket_lifecycle_configuration", not_found, **_target(inputs))
+    if response is None:
         return None
-    size = answer.get("TransitionDefaultMinimumObjectSize")
-    rules = [from_api(_LIFECYCLE_FIELDS, rule) for rule in answer["Rules"]]
+    size = response.get("TransitionDefaultMinimumObjectSize")
+    rules = [from_api(_LIFECYCLE_FIELDS, rule) for rule in response["Rules"]]
     return {"rules": rules, **({"transitionDefaultMinimumObjectSize": size} if size else {})}
 
 
@@ -219,13 +221,17 @@ def _put_notification(aws: Aws, inputs: Json) -> None:
 
 
 def _get_notification(aws: Aws, inputs: Json) -> Json | None:
-    answer = aws.find("s3", "get_bucket_notification_configuration", GONE, **_target(inputs))
-    return None if answer is None else {"eventbridge": "EventBridgeConfiguration" in answer}
+    response = aws.find("s3", "get_bucket_notification_configuration", NOT_FOUND, **_target(inputs))
+    return None if response is None else {"eventbridge": "EventBridgeConfiguration" in response}
 
 
 def _remove_notification(aws: Aws, inputs: Json) -> None:
     aws.find(
-        "s3", "put_bucket_notification_configuration", GONE, NotificationConfiguration={}, **_target(inputs)
+        "s3",
+        "put_bucket_notification_configuration",
+        NOT_FOUND,
+        NotificationConfiguration={},
+        **_target(inputs),
     )
 
 

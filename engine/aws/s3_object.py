@@ -8,9 +8,9 @@ import base64
 from collections.abc import Mapping
 from pathlib import Path
 
-from engine.aws.api_parameters import given, pairs, unpaired
+from engine.aws.api_parameters import non_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws
-from engine.aws.s3_bucket import GONE, delete_versions, is_conflict
+from engine.aws.s3_bucket import NOT_FOUND, delete_versions, is_conflict
 from engine.aws.schema import (
     OUTPUT,
     Autoname,
@@ -30,7 +30,7 @@ from engine.provider import ProviderError
 from engine.values.model import Asset
 
 _CONTENT = ("content", "contentBase64", "source")
-_GONE = (*GONE, "NoSuchKey")
+_OBJECT_NOT_FOUND = (*NOT_FOUND, "NoSuchKey")
 _HEADERS = {
     "cacheControl": "CacheControl",
     "contentDisposition": "ContentDisposition",
@@ -59,23 +59,23 @@ def update(aws: Aws, id_: str, change: Change) -> None:
 
 def tag(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: list[str]) -> None:
     """Write all tags, because S3 cannot change single ones."""
-    wanted = {key: value for key, value in {**_tags(aws, recorded), **added}.items() if key not in removed}
+    desired = {key: value for key, value in {**_tags(aws, recorded), **added}.items() if key not in removed}
     aws.call("s3", "put_object_tagging", Bucket=recorded["bucket"], Key=recorded["key"],
-             Tagging={"TagSet": pairs(wanted)})  # fmt: skip
+             Tagging={"TagSet": tags_to_list(desired)})  # fmt: skip
 
 
 def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
     """Return the object's metadata, and its recorded content if it is unchanged."""
     bucket, key = _split(id_, recorded)
-    head = aws.find("s3", "head_object", _GONE, Bucket=bucket, Key=key)
+    head = aws.find("s3", "head_object", _OBJECT_NOT_FOUND, Bucket=bucket, Key=key)
     if head is None:
         return None
-    found = {name: head[api] for name, api in _HEADERS.items() if head.get(api) not in (None, "", {})}
+    metadata = {name: head[api] for name, api in _HEADERS.items() if head.get(api) not in (None, "", {})}
     etag = head["ETag"].strip('"')
-    kept = recorded.get("etag") in (None, etag)
+    is_unchanged = recorded.get("etag") in (None, etag)
     return {
-        **found,
-        **{name: recorded[name] for name in _CONTENT if kept and name in recorded},
+        **metadata,
+        **{name: recorded[name] for name in _CONTENT if is_unchanged and name in recorded},
         "storageClass": head.get("StorageClass", "STANDARD"),
         "bucket": bucket,
         "key": key,
@@ -91,7 +91,7 @@ def delete(aws: Aws, id_: str, recorded: Json) -> None:
     bucket, key = _split(id_, recorded)
     versioned = recorded.get("versionId") not in (None, "", "null")
     if not (versioned and delete_versions(aws, bucket, key, locked=bool(recorded.get("forceDestroy")))):
-        aws.find("s3", "delete_object", GONE, Bucket=bucket, Key=key)
+        aws.find("s3", "delete_object", NOT_FOUND, Bucket=bucket, Key=key)
 
 
 def _put(aws: Aws, inputs: Json) -> Json:
@@ -104,7 +104,12 @@ def _request(inputs: Json) -> Json:
     headers = {api: inputs.get(name) for name, api in _HEADERS.items()}
     tags = urlencode(inputs.get("tags") or {})
     body = _body(inputs)
-    return {"Bucket": inputs["bucket"], "Key": inputs["key"], "Body": body, **given(**headers, Tagging=tags)}
+    return {
+        "Bucket": inputs["bucket"],
+        "Key": inputs["key"],
+        "Body": body,
+        **non_empty(**headers, Tagging=tags),
+    }
 
 
 def _body(inputs: Json) -> bytes:
@@ -121,9 +126,11 @@ def _body(inputs: Json) -> bytes:
 
 
 def _tags(aws: Aws, recorded: Json) -> dict[str, str]:
-    gone = (*_GONE, "NoSuchTagSet")
-    answer = aws.find("s3", "get_object_tagging", gone, Bucket=recorded["bucket"], Key=recorded["key"]) or {}
-    return unpaired(answer.get("TagSet", ()))
+    not_found = (*_OBJECT_NOT_FOUND, "NoSuchTagSet")
+    response = (
+        aws.find("s3", "get_object_tagging", not_found, Bucket=recorded["bucket"], Key=recorded["key"]) or {}
+    )
+    return tags_from_list(response.get("TagSet", ()))
 
 
 def _split(id_: str, recorded: Json) -> tuple[str, str]:

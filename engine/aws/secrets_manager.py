@@ -7,7 +7,7 @@ import base64
 from collections.abc import Mapping
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import given, pairs, unpaired
+from engine.aws.api_parameters import non_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -28,18 +28,18 @@ from engine.aws.schema import (
 )
 from engine.provider import ProviderError
 
-_GONE = ("ResourceNotFoundException",)
+_NOT_FOUND = ("ResourceNotFoundException",)
 _CURRENT = "AWSCURRENT"
 _DELETED = "InvalidRequestException"
 """Error code for a secret that is scheduled for deletion."""
 
 
 def _create_secret(aws: Aws, inputs: Json) -> Created:
-    request = given(
+    request = non_empty(
         Name=inputs["name"],
         Description=inputs.get("description"),
         KmsKeyId=inputs.get("kmsKeyId"),
-        Tags=pairs(inputs.get("tags") or {}),
+        Tags=tags_to_list(inputs.get("tags") or {}),
     )
     try:
         return Created(id=aws.call("secretsmanager", "create_secret", **request)["ARN"])
@@ -69,29 +69,29 @@ def _is_new_principal(error: ServiceError) -> bool:
 
 
 def _find_secret(aws: Aws, inputs: Json) -> str | None:
-    found = aws.find("secretsmanager", "describe_secret", _GONE, SecretId=inputs["name"])
-    return found["ARN"] if found and "DeletedDate" not in found else None
+    response = aws.find("secretsmanager", "describe_secret", _NOT_FOUND, SecretId=inputs["name"])
+    return response["ARN"] if response and "DeletedDate" not in response else None
 
 
 def _read_secret(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    found = aws.find("secretsmanager", "describe_secret", _GONE, SecretId=id_)
-    if found is None or "DeletedDate" in found:
+    response = aws.find("secretsmanager", "describe_secret", _NOT_FOUND, SecretId=id_)
+    if response is None or "DeletedDate" in response:
         return None
-    policy = aws.find("secretsmanager", "get_resource_policy", _GONE, SecretId=id_) or {}
+    policy = aws.find("secretsmanager", "get_resource_policy", _NOT_FOUND, SecretId=id_) or {}
     return {
-        "name": found["Name"],
-        "arn": found["ARN"],
-        "description": found.get("Description", ""),
-        "kmsKeyId": found.get("KmsKeyId", ""),
+        "name": response["Name"],
+        "arn": response["ARN"],
+        "description": response.get("Description", ""),
+        "kmsKeyId": response.get("KmsKeyId", ""),
         "policy": policy.get("ResourcePolicy", ""),
-        "tags": unpaired(found.get("Tags", ())),
+        "tags": tags_from_list(response.get("Tags", ())),
     }
 
 
 def _update_secret(aws: Aws, id_: str, change: Change) -> None:
     new = change.new
     if change.touches("description", "kmsKeyId"):
-        request = {"Description": new.get("description", ""), **given(KmsKeyId=new.get("kmsKeyId"))}
+        request = {"Description": new.get("description", ""), **non_empty(KmsKeyId=new.get("kmsKeyId"))}
         aws.call("secretsmanager", "update_secret", SecretId=id_, **request)
     if change.touches("policy"):
         if new.get("policy"):
@@ -104,41 +104,41 @@ def _tag_secret(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], re
     if removed:
         aws.call("secretsmanager", "untag_resource", SecretId=id_, TagKeys=removed)
     if added:
-        aws.call("secretsmanager", "tag_resource", SecretId=id_, Tags=pairs(added))
+        aws.call("secretsmanager", "tag_resource", SecretId=id_, Tags=tags_to_list(added))
 
 
 def _delete_secret(aws: Aws, id_: str, recorded: Json) -> None:
     window = recorded.get("recoveryWindowInDays", 30)
-    how = {"RecoveryWindowInDays": window} if window else {"ForceDeleteWithoutRecovery": True}
-    aws.find("secretsmanager", "delete_secret", (*_GONE, _DELETED), SecretId=id_, **how)
+    options = {"RecoveryWindowInDays": window} if window else {"ForceDeleteWithoutRecovery": True}
+    aws.find("secretsmanager", "delete_secret", (*_NOT_FOUND, _DELETED), SecretId=id_, **options)
 
 
 def _create_version(aws: Aws, inputs: Json) -> Created:
     binary = inputs.get("secretBinary")
-    value = given(SecretBinary=base64.b64decode(binary) if binary else None)
+    value = non_empty(SecretBinary=base64.b64decode(binary) if binary else None)
     text_value = {} if value else {"SecretString": inputs.get("secretString", "")}
-    answer = aws.call(
+    response = aws.call(
         "secretsmanager", "put_secret_value", SecretId=inputs["secretId"], **value, **text_value
     )
-    return Created(id=f"{inputs['secretId']}|{answer['VersionId']}")
+    return Created(id=f"{inputs['secretId']}|{response['VersionId']}")
 
 
 def _read_version(aws: Aws, id_: str, recorded: Json) -> Json | None:
     secret, _, version = id_.partition("|")
-    gone = (*_GONE, _DELETED)
-    found = aws.find("secretsmanager", "get_secret_value", gone, SecretId=secret, VersionId=version)
-    if found is None or not found.get("VersionStages"):
+    not_found = (*_NOT_FOUND, _DELETED)
+    response = aws.find("secretsmanager", "get_secret_value", not_found, SecretId=secret, VersionId=version)
+    if response is None or not response.get("VersionStages"):
         return None
-    binary = found.get("SecretBinary")
+    binary = response.get("SecretBinary")
     return {
         "secretId": secret,
-        "arn": found["ARN"],
-        "secretArn": found["ARN"],
-        "versionId": found["VersionId"],
-        "versionStages": sorted(found["VersionStages"]),
+        "arn": response["ARN"],
+        "secretArn": response["ARN"],
+        "versionId": response["VersionId"],
+        "versionStages": sorted(response["VersionStages"]),
         "hasSecretStringWo": False,
         **({"secretBinary": base64.b64encode(binary).decode()} if binary else {}),
-        **({"secretString": found["SecretString"]} if "SecretString" in found else {}),
+        **({"secretString": response["SecretString"]} if "SecretString" in response else {}),
     }
 
 
@@ -148,12 +148,12 @@ def _delete_version(aws: Aws, id_: str, recorded: Json) -> None:
     The current version is deleted with its secret.
     """
     secret, _, version = id_.partition("|")
-    gone = (*_GONE, _DELETED)
-    found = _read_version(aws, id_, {})
-    for stage in (found or {}).get("versionStages", ()):
+    not_found = (*_NOT_FOUND, _DELETED)
+    outputs = _read_version(aws, id_, {})
+    for stage in (outputs or {}).get("versionStages", ()):
         if stage != _CURRENT:
             label = {"SecretId": secret, "VersionStage": stage, "RemoveFromVersionId": version}
-            aws.find("secretsmanager", "update_secret_version_stage", gone, **label)
+            aws.find("secretsmanager", "update_secret_version_stage", not_found, **label)
 
 
 SECRET = ResourceType(

@@ -22,7 +22,7 @@ from engine.aws.schema import (
 )
 from engine.provider import ProviderError
 
-_GONE = ("QueueDoesNotExist", "NonExistentQueue")
+_NOT_FOUND = ("QueueDoesNotExist", "NonExistentQueue")
 _FIFO = ".fifo"
 _REUSE_SECONDS = 70.0
 """Seconds to wait for the name of a deleted queue. It is free after 60 s (CreateQueue, API reference)."""
@@ -55,8 +55,8 @@ def _create(aws: Aws, inputs: Json) -> Created:
     if _find(aws, inputs):
         # The creation of an equal queue would succeed.
         raise ProviderError(f"the queue {inputs['name']} already exists; import it, or choose another name")
-    answer = aws.retry(lambda: aws.call("sqs", "create_queue", **request), _is_just_deleted, _REUSE_SECONDS)
-    return Created(id=answer["QueueUrl"])
+    response = aws.retry(lambda: aws.call("sqs", "create_queue", **request), _is_just_deleted, _REUSE_SECONDS)
+    return Created(id=response["QueueUrl"])
 
 
 def _complete(aws: Aws, id_: str, inputs: Json) -> None:
@@ -64,40 +64,40 @@ def _complete(aws: Aws, id_: str, inputs: Json) -> None:
 
 
 def _find(aws: Aws, inputs: Json) -> str | None:
-    answer = aws.find("sqs", "get_queue_url", _GONE, QueueName=inputs["name"])
-    return str(answer["QueueUrl"]) if answer else None
+    response = aws.find("sqs", "get_queue_url", _NOT_FOUND, QueueName=inputs["name"])
+    return str(response["QueueUrl"]) if response else None
 
 
 def _attributes(aws: Aws, url: str) -> Json | None:
-    answer = aws.find("sqs", "get_queue_attributes", _GONE, QueueUrl=url, AttributeNames=["All"])
-    return answer and answer.get("Attributes", {})
+    response = aws.find("sqs", "get_queue_attributes", _NOT_FOUND, QueueUrl=url, AttributeNames=["All"])
+    return response and response.get("Attributes", {})
 
 
 def _read(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    found = _attributes(aws, id_)
-    if found is None:
+    attributes = _attributes(aws, id_)
+    if attributes is None:
         return None
-    tags = aws.find("sqs", "list_queue_tags", _GONE, QueueUrl=id_) or {}
+    tags = aws.find("sqs", "list_queue_tags", _NOT_FOUND, QueueUrl=id_) or {}
     return {
         "fifoQueue": False,
         "contentBasedDeduplication": False,
         **{
-            name: _from_attribute(prop, found[prop.api])
+            name: _from_attribute(prop, attributes[prop.api])
             for name, prop in _ATTRIBUTES.items()
-            if prop.api in found
+            if prop.api in attributes
         },
-        "name": found["QueueArn"].rpartition(":")[2],
-        "arn": found["QueueArn"],
+        "name": attributes["QueueArn"].rpartition(":")[2],
+        "arn": attributes["QueueArn"],
         "url": id_,
         "tags": dict(sorted(tags.get("Tags", {}).items())),
     }
 
 
 def _update(aws: Aws, id_: str, change: Change) -> None:
-    wanted = _to_attributes(change.new)
+    desired = _to_attributes(change.new)
     changed = {_ATTRIBUTES[name].api for name in change.names if name in _ATTRIBUTES}
-    # Removed properties are set to an empty text, which removes a policy or key.
-    attributes = {api: wanted.get(api, "") for api in sorted(changed)}
+    # Removed properties are set to an empty string, which removes a policy or key.
+    attributes = {api: desired.get(api, "") for api in sorted(changed)}
     aws.call("sqs", "set_queue_attributes", QueueUrl=id_, Attributes=attributes)
 
 
@@ -109,7 +109,7 @@ def _tag(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: 
 
 
 def _delete(aws: Aws, id_: str, recorded: Json) -> None:
-    aws.find("sqs", "delete_queue", _GONE, QueueUrl=id_)
+    aws.find("sqs", "delete_queue", _NOT_FOUND, QueueUrl=id_)
 
 
 def _is_just_deleted(error: ServiceError) -> bool:
@@ -117,16 +117,16 @@ def _is_just_deleted(error: ServiceError) -> bool:
 
 
 def _to_attributes(inputs: Json) -> dict[str, str]:
-    """Return attributes as texts, for standard queues without those of FIFO queues."""
-    found = {
+    """Return attributes as strings. Standard queues get none of the FIFO attributes."""
+    attributes = {
         prop.api: str(inputs[name]).lower() if prop.kind is Kind.BOOL else str(inputs[name])
         for name, prop in _ATTRIBUTES.items()
         if inputs.get(name) is not None
     }
     if not inputs.get("fifoQueue"):
         for api in ("FifoQueue", "ContentBasedDeduplication"):
-            found.pop(api, None)
-    return found
+            attributes.pop(api, None)
+    return attributes
 
 
 def _from_attribute(prop: Prop, value: str) -> str | int | bool:

@@ -37,7 +37,7 @@ _OLDER_NAMES = {
     "aws:s3/bucketLifecycleConfigurationV2:BucketLifecycleConfigurationV2": s3_bucket_settings.LIFECYCLE,
     "aws:s3/bucketObject:BucketObject": s3_object.OBJECT,
 }  # fmt: skip
-"""pulumi-aws 7 keeps these tokens beside the new ones (sdk/python/pulumi_aws/s3/*_v2.py)."""
+"""pulumi-aws 7 keeps these tokens in addition to the new ones (sdk/python/pulumi_aws/s3/*_v2.py)."""
 
 TYPES: dict[str, ResourceType] = {
     **{kind.type: kind for module in _MODULES for kind in module.TYPES},
@@ -45,10 +45,10 @@ TYPES: dict[str, ResourceType] = {
 }
 
 
-def refusal(token: str) -> str:
+def unsupported_type_message(token: str) -> str:
     """Return the error message for an unsupported type, with the most similar supported one."""
-    near = difflib.get_close_matches(token, TYPES, 1, cutoff=0.8)
-    hint = f" (did you mean {near[0]}?)" if near else ""
+    matches = difflib.get_close_matches(token, TYPES, 1, cutoff=0.8)
+    hint = f" (did you mean {matches[0]}?)" if matches else ""
     return (
         f"{token} is not supported by the embedded engine{hint}; run the stack with Pulumi's own engine and "
         "provider, or create the resource outside of the stack"

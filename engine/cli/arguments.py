@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
 from engine.cli import flags
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 from engine.cli.flags import Flag
 
 DEFAULTS: Final = {
@@ -33,31 +33,33 @@ class Parser(argparse.ArgumentParser):
 
     def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Return the namespace. Unknown arguments are errors of the command that got them."""
-        found, unknown = self.parse_known_args(args, namespace)
-        parser: Parser = found.parser
-        parser._take_late_words(found, unknown)
+        parsed, unknown = self.parse_known_args(args, namespace)
+        parser: Parser = parsed.parser
+        parser._assign_trailing_positionals(parsed, unknown)
         if unknown:
-            parser.error(f"unrecognized arguments: {' '.join(unknown)}{parser.meant(unknown[0])}")
-        return found
+            parser.error(f"unrecognized arguments: {' '.join(unknown)}{parser.suggest(unknown[0])}")
+        return parsed
 
-    def _take_late_words(self, found: Any, unknown: list[str]) -> None:
+    def _assign_trailing_positionals(self, parsed: Any, unknown: list[str]) -> None:
         """Assign arguments after a flag to optional positional ones.
 
         argparse considers these missing when it reads the flag.
         """
         for action in self._actions:
-            absent = action.nargs == "?" and not action.option_strings and getattr(found, action.dest) is None
+            absent = (
+                action.nargs == "?" and not action.option_strings and getattr(parsed, action.dest) is None
+            )
             if absent and unknown and not unknown[0].startswith("-"):
-                setattr(found, action.dest, unknown.pop(0))
+                setattr(parsed, action.dest, unknown.pop(0))
 
-    def meant(self, word: str) -> str:
+    def suggest(self, word: str) -> str:
         """Return a suggestion for a mistyped flag. Empty if no flag is similar."""
-        near = difflib.get_close_matches(word, self._option_string_actions, 1)
-        return f"; did you mean {near[0]}?" if near else ""
+        matches = difflib.get_close_matches(word, self._option_string_actions, 1)
+        return f"; did you mean {matches[0]}?" if matches else ""
 
     def error(self, message: str) -> NoReturn:
         """Raise the error for wrong arguments."""
-        raise misused(f"{message}\n{self.format_usage().rstrip()}\nSee `{self.prog} --help`")
+        raise usage_error(f"{message}\n{self.format_usage().rstrip()}\nSee `{self.prog} --help`")
 
 
 @dataclass(frozen=True)
@@ -74,7 +76,7 @@ _OPERATIONS: Final = (
     _Command(
         "up",
         "create or update the resources in a stack",
-        (*flags.OPERATION, *flags.CONFIRMED, *flags.CHANGING, *flags.UPDATING),
+        (*flags.OPERATION, *flags.CONFIRMATION, *flags.CHANGING, *flags.UPDATING),
         ("update",),
     ),
     _Command(
@@ -86,12 +88,12 @@ _OPERATIONS: Final = (
     _Command(
         "refresh",
         "refresh the state from the live resources",
-        (*flags.OPERATION, *flags.CONFIRMED, *flags.REFRESH),
+        (*flags.OPERATION, *flags.CONFIRMATION, *flags.REFRESH),
     ),
     _Command(
         "destroy",
         "delete all resources in a stack",
-        (*flags.OPERATION, *flags.CONFIRMED, *flags.CHANGING, *flags.DESTROY),
+        (*flags.OPERATION, *flags.CONFIRMATION, *flags.CHANGING, *flags.DESTROY),
         ("down", "dn"),
     ),
 )
@@ -191,7 +193,7 @@ def parser(prog: str) -> Parser:
     root = Parser(prog=prog, description=text, parents=[_common()])
     commands = root.add_subparsers(metavar="command", required=True)
     for command in _OPERATIONS:
-        _add(commands, command).set_defaults(**_unless_given(command))
+        _add(commands, command).set_defaults(**_missing_flag_defaults(command))
     _add(commands, _Command("cancel", "release a stack's lock", (flags.STACK_NAME, flags.YES)))
     _add(
         commands, _Command("manifests", "export the stack's Kubernetes objects as manifests", flags.MANIFESTS)
@@ -212,14 +214,14 @@ def parser(prog: str) -> Parser:
 
 def _common() -> Parser:
     # Every command also takes the global flags. Without defaults it does not overwrite flags given before it.
-    found = Parser(add_help=False, argument_default=argparse.SUPPRESS)
-    group = found.add_argument_group("global flags")
+    common = Parser(add_help=False, argument_default=argparse.SUPPRESS)
+    group = common.add_argument_group("global flags")
     for flag in flags.GLOBAL:
         group.add_argument(*flag.words, help=flag.help, **flag.settings)
-    return found
+    return common
 
 
-def _add(commands: "argparse._SubParsersAction[Parser]", command: _Command, meaning: str = "") -> Parser:
+def _add(commands: "argparse._SubParsersAction[Parser]", command: _Command, full_name: str = "") -> Parser:
     text = command.text
     added = commands.add_parser(
         command.name,
@@ -228,14 +230,14 @@ def _add(commands: "argparse._SubParsersAction[Parser]", command: _Command, mean
         parents=[_common()],
         aliases=command.aliases,
     )
-    added.set_defaults(command=meaning or command.name, parser=added)
+    added.set_defaults(command=full_name or command.name, parser=added)
     one_of = added.add_mutually_exclusive_group() if command.exclusive else added
     for flag in command.flags:
-        place = one_of if set(flag.words) & set(command.exclusive) else added
-        place.add_argument(*flag.words, help=flag.help, **flag.settings)
+        target = one_of if set(flag.words) & set(command.exclusive) else added
+        target.add_argument(*flag.words, help=flag.help, **flag.settings)
     return added
 
 
-def _unless_given(command: _Command) -> dict[str, object]:
-    known = {word.lstrip("-").replace("-", "_") for flag in command.flags for word in flag.words}
-    return {name: value for name, value in flags.ABSENT.items() if name not in known}
+def _missing_flag_defaults(command: _Command) -> dict[str, object]:
+    flag_names = {word.lstrip("-").replace("-", "_") for flag in command.flags for word in flag.words}
+    return {name: value for name, value in flags.ABSENT.items() if name not in flag_names}

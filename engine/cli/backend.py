@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 from engine.cli.project import Project
 from engine.state.codec import ENGINE_VERSION
 from state_storage.compression import Compression
@@ -17,22 +17,22 @@ def home(env: Mapping[str, str]) -> Path:
     return Path(env.get("PULUMI_HOME") or "~/.pulumi").expanduser()
 
 
-def named_backend(given: str, env: Mapping[str, str], project: Project | None) -> str:
+def named_backend(flag_value: str, env: Mapping[str, str], project: Project | None) -> str:
     """Return the backend's address as configured. Empty if there is none."""
-    url = given or env.get("PULUMI_BACKEND_URL") or (project.backend_url if project else "")
+    url = flag_value or env.get("PULUMI_BACKEND_URL") or (project.backend_url if project else "")
     return url or str(read_settings(home(env) / "credentials.json").get("current") or "")
 
 
-def backend_url(given: str, env: Mapping[str, str], project: Project | None) -> str:
+def backend_url(flag_value: str, env: Mapping[str, str], project: Project | None) -> str:
     """Return the backend's address, from the flag, the environment, the project or `pulumi login`."""
-    url = named_backend(given, env, project)
+    url = named_backend(flag_value, env, project)
     if not url:
-        raise misused(
+        raise usage_error(
             "no backend is configured: set one with --backend, PULUMI_BACKEND_URL or `backend.url` in "
             "Pulumi.yaml; file://<folder> and s3://<bucket>/<prefix> are supported"
         )
     if url.startswith(("https://", "http://")):
-        raise misused(
+        raise usage_error(
             f"the backend {url} (Pulumi Cloud) is not supported; use file://<folder> or "
             "s3://<bucket>/<prefix> with --backend or PULUMI_BACKEND_URL"
         )
@@ -42,10 +42,10 @@ def backend_url(given: str, env: Mapping[str, str], project: Project | None) -> 
 def read_settings(path: Path) -> dict[str, Any]:
     """Return the contents of a settings file of Pulumi's CLI. Empty if it cannot be read."""
     try:
-        found = json.loads(path.read_text())
+        settings = json.loads(path.read_text())
     except (OSError, ValueError):
         return {}
-    return found if isinstance(found, dict) else {}
+    return settings if isinstance(settings, dict) else {}
 
 
 def storage_options(env: Mapping[str, str]) -> StorageOptions:

@@ -7,40 +7,40 @@ from typing import Any
 
 from engine.cli import config_values as values
 from engine.cli import configuration, terminal
-from engine.cli.exit_codes import CliError, misused
+from engine.cli.exit_codes import CliError, usage_error
 from engine.cli.session import Session
 from engine.values.paths import ABSENT
 
 
 def store(session: Session, assignments: Iterable[str], *, path: bool) -> None:
     """Set the values of `--config key=value` flags and save them in the stack's file."""
-    for key, text in _assigned("--config", assignments):
+    for key, text in _parse_assignments("--config", assignments):
         _set(session, key, text, path=path)
     session.file.save()
 
 
 def list_values(session: Session, args: argparse.Namespace) -> int:
     """Print all values of the stack. Secrets are masked without --show-secrets."""
-    found = _all(session)
-    shown = {
-        key: values.revealed(value, session.decrypt) if args.show_secrets else values.masked(value)
-        for key, value in sorted(found.items())
+    stored = _effective_config(session)
+    displayed = {
+        key: values.reveal(value, session.decrypt) if args.show_secrets else values.masked(value)
+        for key, value in sorted(stored.items())
     }
     if args.json:
-        entries = {key: _entry(found[key], value) for key, value in shown.items()}
+        entries = {key: _entry(stored[key], value) for key, value in displayed.items()}
         if not args.show_secrets:  # a value that is secret in part is left out as a whole, as by Pulumi's CLI
             entries = {key: {"secret": True} if item["secret"] else item for key, item in entries.items()}
         session.terminal.say(json.dumps(entries, indent=2))
         return 0
     prefix = f"{session.project.name}:"
-    rows = [(key.removeprefix(prefix), values.text_of(value)) for key, value in shown.items()]
+    rows = [(key.removeprefix(prefix), values.text_of(value)) for key, value in displayed.items()]
     session.terminal.say(terminal.table(("KEY", "VALUE"), rows))
     return 0
 
 
 def set_value(session: Session, args: argparse.Namespace) -> int:
     """Set one value, given as argument, on the standard input or at a prompt."""
-    text = args.value if args.value is not None else _asked(session, args)
+    text = args.value if args.value is not None else _prompt_value(session, args)
     _set(session, args.key, text, path=args.path, secret=args.secret, kind=args.type)
     session.file.save()
     return 0
@@ -49,10 +49,10 @@ def set_value(session: Session, args: argparse.Namespace) -> int:
 def set_values(session: Session, args: argparse.Namespace) -> int:
     """Set several values at once, which is faster than one command for each."""
     if not (args.plaintext or args.secret):
-        raise misused("no values were given: use --plaintext key=value or --secret key=value")
-    for key, text in _assigned("--plaintext", args.plaintext or ()):
+        raise usage_error("no values were given: use --plaintext key=value or --secret key=value")
+    for key, text in _parse_assignments("--plaintext", args.plaintext or ()):
         _set(session, key, text, path=args.path)
-    for key, text in _assigned("--secret", args.secret or ()):
+    for key, text in _parse_assignments("--secret", args.secret or ()):
         _set(session, key, text, path=args.path, secret=True)
     session.file.save()
     return 0
@@ -60,32 +60,34 @@ def set_values(session: Session, args: argparse.Namespace) -> int:
 
 def get_value(session: Session, args: argparse.Namespace) -> int:
     """Print one value, decrypted."""
-    key, path = _located(session, args)
-    value = values.at(_all(session).get(key, ABSENT), path)
+    key, path = _key_and_path(session, args)
+    value = values.at(_effective_config(session).get(key, ABSENT), path)
     if value is ABSENT:
         raise CliError(f"configuration key '{args.key}' not found for stack '{session.stack.name}'")
-    shown = values.revealed(value, session.decrypt)
-    session.terminal.say(json.dumps(_entry(value, shown), indent=2) if args.json else values.text_of(shown))
+    displayed = values.reveal(value, session.decrypt)
+    session.terminal.say(
+        json.dumps(_entry(value, displayed), indent=2) if args.json else values.text_of(displayed)
+    )
     return 0
 
 
 def remove_value(session: Session, args: argparse.Namespace) -> int:
     """Remove one value. Succeeds if it does not exist."""
-    key, path = _located(session, args)
+    key, path = _key_and_path(session, args)
     config = session.file.config
     if path and key in config:
-        config[key] = values.removed(config[key], path)
+        config[key] = values.without_value(config[key], path)
     else:
         config.pop(key, None)
     session.file.save()
     return 0
 
 
-def _assigned(flag: str, assignments: Iterable[str]) -> Iterator[tuple[str, str]]:
+def _parse_assignments(flag: str, assignments: Iterable[str]) -> Iterator[tuple[str, str]]:
     for assignment in assignments:
         key, separator, text = assignment.partition("=")
         if not (key and separator):
-            raise misused(f"{flag} {assignment!r}: expected key=value")
+            raise usage_error(f"{flag} {assignment!r}: expected key=value")
         yield key, text
 
 
@@ -98,18 +100,18 @@ def _set(
     secret: bool = False,
     kind: str | None = None,
 ) -> None:
-    key, inside = values.key_path(name, session.project.name) if path else (_key(session, name), ())
+    key, inner_path = values.key_path(name, session.project.name) if path else (_key(session, name), ())
     value: Any = text
     if secret:
         value = values.secure(session.encrypt(text))
     elif kind is not None:
-        value = values.typed(text, kind)
-    elif inside:
-        value = values.coerced(text)
-    session.file.config[key] = values.placed(session.file.config.get(key), inside, value)
+        value = values.parse_typed(text, kind)
+    elif inner_path:
+        value = values.coerce(text)
+    session.file.config[key] = values.with_value(session.file.config.get(key), inner_path, value)
 
 
-def _located(session: Session, args: argparse.Namespace) -> tuple[str, tuple[str | int, ...]]:
+def _key_and_path(session: Session, args: argparse.Namespace) -> tuple[str, tuple[str | int, ...]]:
     return values.key_path(args.key, session.project.name) if args.path else (_key(session, args.key), ())
 
 
@@ -117,13 +119,13 @@ def _key(session: Session, text: str) -> str:
     return values.full_key(text, session.project.name)
 
 
-def _asked(session: Session, args: argparse.Namespace) -> str:
+def _prompt_value(session: Session, args: argparse.Namespace) -> str:
     if not session.terminal.interactive:
-        return session.terminal.piped().rstrip("\n")
+        return session.terminal.read_stdin().rstrip("\n")
     return session.terminal.ask_secret("value: ") if args.secret else session.terminal.ask("value: ")
 
 
-def _all(session: Session) -> dict[str, Any]:
+def _effective_config(session: Session) -> dict[str, Any]:
     """Return the values that a program gets, by full key: the stack's, and the project's own."""
     project = session.project
     return configuration.with_defaults(project.name, project.config, session.file.config)

@@ -1,6 +1,6 @@
-"""Configuration values: keys, paths into structured values, encrypted texts, and the strings for programs.
+"""Configuration values: keys, paths into structured values, encryption, and string conversion.
 
-A value is a YAML scalar, list or map. `{secure: v1:...}` is an encrypted text.
+A value is a YAML scalar, list or map. `{secure: v1:...}` is an encrypted string.
 """
 
 import copy
@@ -8,7 +8,7 @@ import json
 from collections.abc import Callable
 from typing import Any, Final
 
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 from engine.reporting.masking import MASK
 from engine.values import paths
 from engine.values.paths import ABSENT, member
@@ -22,7 +22,7 @@ def full_key(text: str, project: str) -> str:
     if len(parts) == 3 and parts[1] == "config":
         parts = [parts[0], parts[2]]
     if len(parts) > 2 or not all(parts):
-        raise misused(
+        raise usage_error(
             f"invalid configuration key: could not parse {text} as a configuration key "
             "(configuration keys should be of the form `<namespace>:<name>`)"
         )
@@ -35,36 +35,36 @@ def key_path(text: str, project: str) -> tuple[str, paths.Path]:
     try:
         path = paths.parse(path_text)
     except ValueError as error:
-        raise misused(f"invalid configuration key: {error}") from error
+        raise usage_error(f"invalid configuration key: {error}") from error
     if not path or not isinstance(path[0], str):
-        raise misused(f"invalid configuration key: {text} does not begin with a name")
+        raise usage_error(f"invalid configuration key: {text} does not begin with a name")
     return full_key(f"{namespace}{separator}{path[0]}", project), path[1:]
 
 
 def secure(ciphertext: str) -> dict[str, str]:
-    """Return the value of an encrypted text."""
+    """Return the stored form of an encrypted string."""
     return {_SECURE: ciphertext}
 
 
 def contains_secure(value: Any) -> bool:
-    """Return whether the value contains an encrypted text."""
+    """Return whether the value contains an encrypted string."""
     if isinstance(value, dict):
         return _is_secure(value) or any(map(contains_secure, value.values()))
     return isinstance(value, list) and any(map(contains_secure, value))
 
 
-def revealed(value: Any, decrypt: Callable[[str], str]) -> Any:
-    """Return the value with every encrypted text decrypted."""
+def reveal(value: Any, decrypt: Callable[[str], str]) -> Any:
+    """Return the value with every encrypted string decrypted."""
     if isinstance(value, dict):
         if _is_secure(value):
             return decrypt(value[_SECURE])
-        return {str(key): revealed(item, decrypt) for key, item in value.items()}
-    return [revealed(item, decrypt) for item in value] if isinstance(value, list) else value
+        return {str(key): reveal(item, decrypt) for key, item in value.items()}
+    return [reveal(item, decrypt) for item in value] if isinstance(value, list) else value
 
 
 def masked(value: Any) -> Any:
-    """Return the value with every encrypted text replaced by `[secret]`."""
-    return revealed(value, lambda _: MASK)
+    """Return the value with every encrypted string replaced by `[secret]`."""
+    return reveal(value, lambda _: MASK)
 
 
 def text_of(value: Any) -> str:
@@ -74,8 +74,8 @@ def text_of(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
 
 
-def coerced(text: str) -> Any:
-    """Return the typed value of a text inside a list or map: `true`, `false`, an integer, or a string."""
+def coerce(text: str) -> Any:
+    """Convert a string inside a list or map to a boolean or an integer, if it looks like one."""
     if text in ("true", "false"):
         return text == "true"
     digits = text.removeprefix("-")
@@ -84,23 +84,23 @@ def coerced(text: str) -> Any:
     return int(text) if -(2**63) <= int(text) < 2**64 else text
 
 
-def typed(text: str, kind: str) -> Any:
-    """Return a text as string, bool, int or float. Raises CliError if it does not fit."""
+def parse_typed(text: str, kind: str) -> Any:
+    """Parse a string as string, bool, int or float. Raises CliError if it is invalid."""
     readers: dict[str, Callable[[str], Any]] = {"string": str, "int": int, "float": float, "bool": _boolean}
     try:
         return readers[kind](text)
     except ValueError as error:
-        raise misused(f"the value {text!r} is not a valid {kind}") from error
+        raise usage_error(f"the value {text!r} is not a valid {kind}") from error
 
 
 def at(value: Any, path: paths.Path) -> Any:
-    """Return the value at the path, or ABSENT. Encrypted texts have no inner values."""
+    """Return the value at the path, or ABSENT. Encrypted strings have no inner values."""
     for step in path:
         value = ABSENT if _is_secure(value) else member(value, step)
     return value
 
 
-def placed(root: Any, path: paths.Path, value: Any) -> Any:
+def with_value(root: Any, path: paths.Path, value: Any) -> Any:
     """Return the root with the value at the path. Creates missing maps and lists.
 
     An index may be at most the list's length.
@@ -110,11 +110,11 @@ def placed(root: Any, path: paths.Path, value: Any) -> Any:
     changed = copy.deepcopy(root) if isinstance(root, dict | list) and not _is_secure(root) else None
     if changed is None:
         changed = [] if isinstance(path[0], int) else {}
-    _place(changed, path, value)
+    _set_in_container(changed, path, value)
     return changed
 
 
-def removed(root: Any, path: paths.Path) -> Any:
+def without_value(root: Any, path: paths.Path) -> Any:
     """Return the root without the value at the path."""
     parent = at(root, path[:-1])
     if at(parent, path[-1:]) is ABSENT:
@@ -124,30 +124,30 @@ def removed(root: Any, path: paths.Path) -> Any:
     else:
         rest = {key: item for key, item in parent.items() if key != path[-1]}
     if _is_secure(rest):
-        raise misused('maps with the single key "secure" are reserved')
-    return placed(root, path[:-1], rest)
+        raise usage_error('maps with the single key "secure" are reserved')
+    return with_value(root, path[:-1], rest)
 
 
-def _place(container: Any, path: paths.Path, value: Any) -> None:
+def _set_in_container(container: Any, path: paths.Path, value: Any) -> None:
     step, rest = path[0], path[1:]
     if isinstance(container, list):
         if not isinstance(step, int):
-            raise misused(f"{step!r}: key for an array must be an int")
+            raise usage_error(f"{step!r}: key for an array must be an int")
         if step > len(container):
-            raise misused(f"[{step}]: array index out of range")
+            raise usage_error(f"[{step}]: array index out of range")
         container.extend([None] * (step == len(container)))
-        container[step] = placed(_container(step, container[step], rest), rest, value)
+        container[step] = with_value(_container(step, container[step], rest), rest, value)
     elif isinstance(step, str):
-        container[step] = placed(_container(step, container.get(step), rest), rest, value)
+        container[step] = with_value(_container(step, container.get(step), rest), rest, value)
     else:
-        raise misused(f"[{step}]: key for a map must be a string")
+        raise usage_error(f"[{step}]: key for a map must be a string")
 
 
-def _container(step: int | str, present: Any, rest: paths.Path) -> Any:
+def _container(step: int | str, current: Any, rest: paths.Path) -> Any:
     """Return the present value. Raises CliError if the path continues in a scalar."""
-    if rest and present is not None and not isinstance(present, dict | list):
-        raise misused(f"{step!r}: expected {'an array' if isinstance(rest[0], int) else 'a map'}")
-    return present
+    if rest and current is not None and not isinstance(current, dict | list):
+        raise usage_error(f"{step!r}: expected {'an array' if isinstance(rest[0], int) else 'a map'}")
+    return current
 
 
 def _is_secure(value: Any) -> bool:

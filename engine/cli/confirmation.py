@@ -5,7 +5,7 @@ from typing import Final
 
 from rich.text import Text
 
-from engine.cli.exit_codes import CliError, Declined, misused
+from engine.cli.exit_codes import CliError, Declined, usage_error
 from engine.cli.terminal import Terminal
 
 NEEDS_YES: Final = (
@@ -52,7 +52,7 @@ def ask_for_name(terminal: Terminal, warning: str, name: str, *, yes: bool) -> N
     if yes:
         return
     if not terminal.interactive:
-        raise misused("non-interactive mode requires --yes flag")
+        raise usage_error("non-interactive mode requires --yes flag")
     terminal.warn(Text(warning, style="bold yellow"))
     answer = terminal.ask(f"Please confirm that this is what you'd like to do by typing `{name}`: ")
     if answer != name:

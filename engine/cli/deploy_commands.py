@@ -15,13 +15,13 @@ from engine.cli import configuration, confirmation, signals
 from engine.cli.config_commands import store
 from engine.cli.display import summary
 from engine.cli.display.rows import Board
-from engine.cli.display.tree import Choices
-from engine.cli.display.views import JsonView, LineView, LiveView, View, is_live, prints_as_messages
-from engine.cli.exit_codes import CliError, Exit, misused
+from engine.cli.display.tree import DisplayOptions
+from engine.cli.display.views import JsonView, LineView, LiveView, View, capture_output, is_live
+from engine.cli.exit_codes import CliError, Exit, usage_error
 from engine.cli.program import ProjectProgram
 from engine.cli.session import Session
 from engine.reporting.events import EventSink
-from engine.reporting.masking import configured
+from engine.reporting.masking import config_secret_strings
 
 _REFRESH_NOTE: Final = (
     "\nNo resources will be modified as part of this refresh; just your stack's state will be.\n"
@@ -58,16 +58,16 @@ class Deployment:
         self._session = session
         self._args = args
         self._terminal = session.terminal
-        self._choices = _choices(args)
+        self._display_options = _display_options_from(args)
         self._program: ProjectProgram | None = None
         self._board: Board | None = None
         stack = session.existing
         store(session, args.config or [], path=args.config_path)
-        declared, given = session.project.config, session.file.config
+        declared, stack_config = session.project.config, session.file.config
         self._configuration = configuration.resolve(
-            stack.name, session.project.name, declared, given, session.decrypt
+            stack.name, session.project.name, declared, stack_config, session.decrypt
         )
-        self._terminal.hidden.update(configured(self._configuration.secret.values()))
+        self._terminal.hidden.update(config_secret_strings(self._configuration.secret.values()))
 
     def up(self) -> Exit:
         """Preview, ask for a confirmation, and deploy the program."""
@@ -75,34 +75,34 @@ class Deployment:
 
     def preview(self) -> Exit:
         """Show the changes of an update."""
-        with signals.interruptible(self._tell) as cancellation:
-            board = self._show(self._update(), cancellation, preview=True)
+        with signals.interruptible(self._show_notice) as cancellation:
+            board = self._run_with_display(self._update(), cancellation, preview=True)
         return self._outcome(board, "preview")
 
     def refresh(self) -> Exit:
         """Preview, ask for a confirmation, and update the state from the real resources."""
         engine, stack, args = self._session.engine, self._session.stack, self._args
 
-        def act(call: Call) -> object:
+        def run_refresh(call: Call) -> object:
             clear = args.clear_pending_creates
             return engine.refresh(
-                stack, clear_pending_creates=clear, message=args.message, **self._common(call)
+                stack, clear_pending_creates=clear, message=args.message, **self._common_arguments(call)
             )
 
-        return self._run(Verb("refresh", "Refreshing", act, act, _REFRESH_NOTE))
+        return self._run(Verb("refresh", "Refreshing", run_refresh, run_refresh, _REFRESH_NOTE))
 
     def destroy(self) -> Exit:
         """Preview, ask for a confirmation, and delete the stack's resources."""
         engine, stack, args = self._session.engine, self._session.stack, self._args
-        program = self._own_program() if args.run_program else None
+        program = self._load_program() if args.run_program else None
         expect = self._version()
 
-        def act(call: Call) -> object:
+        def run_destroy(call: Call) -> object:
             return engine.destroy(
-                stack, program=program, expect=expect, message=args.message, **self._common(call)
+                stack, program=program, expect=expect, message=args.message, **self._common_arguments(call)
             )
 
-        code = self._run(Verb("destroy", "Destroying", act, act))
+        code = self._run(Verb("destroy", "Destroying", run_destroy, run_destroy))
         if not args.preview_only:
             self._finish_destroy()
         return code
@@ -110,65 +110,65 @@ class Deployment:
     def _finish_destroy(self) -> None:
         stack = self._session.stack
         if self._args.remove:
-            self._session.forget(stack)
+            self._session.remove_stack(stack)
             self._terminal.warn(f"Stack '{stack.name}' has been removed!")
         elif not self._args.json and not self._args.target and not self._args.exclude:
             self._terminal.say(_DESTROYED.format(stack=stack.name))
 
     def _update(self) -> Verb:
-        engine, stack, program = self._session.engine, self._session.stack, self._own_program()
-        # The confirmation is valid only for the state of the preview.
+        engine, stack, program = self._session.engine, self._session.stack, self._load_program()
+        # The confirmation applies only to the state version that was previewed.
         expect = self._version()
 
         def preview(call: Call) -> object:
-            return engine.preview(stack, program, expect=expect, **self._common(call))
+            return engine.preview(stack, program, expect=expect, **self._common_arguments(call))
 
         def update(call: Call) -> object:
             message = self._args.message
-            return engine.up(stack, program, expect=expect, message=message, **self._common(call))
+            return engine.up(stack, program, expect=expect, message=message, **self._common_arguments(call))
 
         return Verb("update", "Updating", preview, update)
 
     def _run(self, verb: Verb) -> Exit:
         args = self._args
-        asking = not (args.yes or args.skip_preview or args.preview_only)
-        if asking and (not self._terminal.interactive or args.json):
-            raise misused(confirmation.NEEDS_YES)
+        needs_confirmation = not (args.yes or args.skip_preview or args.preview_only)
+        if needs_confirmation and (not self._terminal.interactive or args.json):
+            raise usage_error(confirmation.NEEDS_YES)
         previewed = None
         if not args.skip_preview or args.preview_only:
-            with signals.interruptible(self._tell) as cancellation:
-                previewed = self._show(verb, cancellation, preview=True)
+            with signals.interruptible(self._show_notice) as cancellation:
+                previewed = self._run_with_display(verb, cancellation, preview=True)
         if previewed is not None and args.preview_only:
             return self._outcome(previewed, verb.name)
-        if asking and previewed is not None:
-            self._agree(verb, previewed)
+        if needs_confirmation and previewed is not None:
+            self._confirm(verb, previewed)
         if previewed is None:
-            self._ask_hooks(verb)
+            self._check_update_hooks(verb)
         planned = None if previewed is None else previewed.plan()
-        with signals.interruptible(self._tell) as cancellation:
-            board = self._show(verb, cancellation, preview=False, planned=planned)
+        with signals.interruptible(self._show_notice) as cancellation:
+            board = self._run_with_display(verb, cancellation, preview=False, planned=planned)
         self._session.adopt_salt()
         return self._outcome(board, verb.name)
 
-    def _ask_hooks(self, verb: Verb) -> None:
-        """Have hooks refuse an update before its first change, by a preview without output."""
+    def _check_update_hooks(self, verb: Verb) -> None:
+        """Run a silent preview, so that hooks can reject the update before it changes anything."""
         deployment = self._session.engine.export(self._session.stack)["deployment"]
-        hooks = (each.get("resourceHooks") or {} for each in deployment.get("resources") or ())
-        if not self._program or not any(each.get("BeforeUpdate") for each in hooks):
+        hooks = (resource.get("resourceHooks") or {} for resource in deployment.get("resources") or ())
+        if not self._program or not any(resource_hooks.get("BeforeUpdate") for resource_hooks in hooks):
             return
-        with signals.interruptible(self._tell) as cancellation:
-            quiet = Call(self._options(cancellation, preview=True), lambda event: None)
+        with signals.interruptible(self._show_notice) as cancellation:
+            silent_call = Call(self._options(cancellation, preview=True), lambda event: None)
             try:
-                with self._program.surroundings(), prints_as_messages(quiet.on_event):
-                    verb.preview(quiet)
+                with self._program.isolated(), capture_output(silent_call.on_event):
+                    verb.preview(silent_call)
             except (UpdateFailed, UpdateCanceled, StackMoved):
-                self._show(verb, cancellation, preview=True)  # tells why, and fails
+                self._run_with_display(verb, cancellation, preview=True)  # shows the error and raises it
 
-    def _agree(self, verb: Verb, previewed: Board) -> None:
-        details = None if self._args.diff else lambda: summary.differences(previewed, self._choices)
+    def _confirm(self, verb: Verb, previewed: Board) -> None:
+        details = None if self._args.diff else lambda: summary.differences(previewed, self._display_options)
         confirmation.ask_for_approval(self._terminal, verb.name, details, note=verb.note)
 
-    def _show(
+    def _run_with_display(
         self,
         verb: Verb,
         cancellation: Cancellation,
@@ -179,11 +179,11 @@ class Deployment:
         stack = self._session.stack
         self._board = board = Board(stack.project, stack.name, preview=preview, planned=planned)
         title = f"{f'Previewing {verb.name}' if preview else verb.doing} ({stack.name})"
-        act = verb.preview if preview else verb.carry_out
-        words = "preview" if preview else verb.name
+        run_operation = verb.preview if preview else verb.carry_out
+        operation_name = "preview" if preview else verb.name
         try:
-            with self._watched(board, title) as sink:
-                act(Call(self._options(cancellation, preview=preview), sink))
+            with self._display(board, title) as sink:
+                run_operation(Call(self._options(cancellation, preview=preview), sink))
         except StackMoved as error:
             raise CliError(
                 f"stack '{stack.name}' was changed by another operation after this command read it; no "
@@ -191,30 +191,30 @@ class Deployment:
             ) from error
         except UpdateCanceled as error:
             code = Exit.CANCELLED if error.terminated else Exit.FAILURE
-            raise CliError(f"{words} canceled", code) from error
+            raise CliError(f"{operation_name} canceled", code) from error
         except UpdateFailed as error:
-            self._explain(error)
+            self._print_error_location(error)
             # The error was already shown with its resource.
-            raise CliError(f"{words} failed") from error
+            raise CliError(f"{operation_name} failed") from error
         if self._args.diff and not self._args.json:
-            self._print(summary.differences(board, self._choices))
+            self._print(summary.differences(board, self._display_options))
         return board
 
     @contextlib.contextmanager
-    def _watched(self, board: Board, title: str) -> Iterator[EventSink]:
+    def _display(self, board: Board, title: str) -> Iterator[EventSink]:
         view = self._view(board, title)
-        surroundings = self._program.surroundings() if self._program else contextlib.nullcontext()
-        with view, surroundings, prints_as_messages(view, self._terminal.hidden):
+        isolation = self._program.isolated() if self._program else contextlib.nullcontext()
+        with view, isolation, capture_output(view, self._terminal.hidden):
             yield view
 
     def _view(self, board: Board, title: str) -> View:
         if self._args.json:
             return JsonView(board, self._terminal)
         if self._args.show_config:
-            self._print(summary.configuration(self._configuration.shown()))
-        shell = LiveView if is_live(self._terminal) else LineView
+            self._print(summary.configuration(self._configuration.masked_values()))
+        view_class = LiveView if is_live(self._terminal) else LineView
         outputs = not self._args.suppress_outputs
-        return shell(board, self._terminal, self._choices, title, outputs=outputs)
+        return view_class(board, self._terminal, self._display_options, title, outputs=outputs)
 
     def _outcome(self, board: Board, verb: str) -> Exit:
         if self._args.expect_no_changes and board.changed:
@@ -223,22 +223,22 @@ class Deployment:
 
     def _options(self, cancellation: Cancellation, *, preview: bool) -> Options:
         args = self._args
-        forced = args.target_replace or ()
+        replace_targets = args.target_replace or ()
         return Options(
             preview_only=preview,
             refresh=args.refresh == "true" if args.refresh else self._session.project.refresh,
-            targets=(*(args.target or ()), *forced),
+            targets=(*(args.target or ()), *replace_targets),
             target_dependents=args.target_dependents,
             excludes=tuple(args.exclude or ()),
             exclude_dependents=args.exclude_dependents,
-            replace=(*(args.replace or ()), *forced),
+            replace=(*(args.replace or ()), *replace_targets),
             continue_on_error=args.continue_on_error,
             parallel=args.parallel,
             lock_timeout=args.lock_timeout,
             cancellation=cancellation,
         )
 
-    def _common(self, call: Call) -> dict[str, Any]:
+    def _common_arguments(self, call: Call) -> dict[str, Any]:
         return {
             "config": self._configuration.plain,
             "secret_config": self._configuration.secret,
@@ -246,41 +246,41 @@ class Deployment:
             "on_event": call.on_event,
         }
 
-    def _own_program(self) -> ProjectProgram:
+    def _load_program(self) -> ProjectProgram:
         self._program = ProjectProgram(self._session.project.folder / self._session.project.main)
         return self._program
 
     def _version(self) -> str:
         return self._session.engine.outputs(self._session.stack).version
 
-    def _explain(self, error: UpdateFailed) -> None:
+    def _print_error_location(self, error: UpdateFailed) -> None:
         """Show the program's line that raised an exception.
 
         With --verbose the full traceback follows instead.
         """
         cause = error.__cause__
-        # A RunError is a message of the program, so that its place in the code does not matter.
+        # A RunError is a deliberate message from the program, so its location is not shown.
         if cause is None or isinstance(cause, RunError) or self._args.verbose:
             return
         for frame in reversed(traceback.extract_tb(cause.__traceback__)):
             if self._program and self._program.owns(frame.filename):
-                where = Path(frame.filename).name
-                self._terminal.warn(f"  at {where}, line {frame.lineno}, in {frame.name}: {frame.line}")
+                filename = Path(frame.filename).name
+                self._terminal.warn(f"  at {filename}, line {frame.lineno}, in {frame.name}: {frame.line}")
                 return
 
     def _print(self, lines: list[Any]) -> None:
         for line in lines:
             self._terminal.say(line)
 
-    def _tell(self, text: str) -> None:
+    def _show_notice(self, text: str) -> None:
         if self._board is not None and is_live(self._terminal) and not self._args.json:
             self._board.notice = text
         else:
             signals.write_now(text)
 
 
-def _choices(args: argparse.Namespace) -> Choices:
-    return Choices(
+def _display_options_from(args: argparse.Namespace) -> DisplayOptions:
+    return DisplayOptions(
         show_sames=args.show_sames,
         show_reads=args.show_reads,
         show_replacement_steps=args.show_replacement_steps,

@@ -14,7 +14,7 @@ class Exit(enum.IntEnum):
     FAILURE = 1
     """The operation failed, was canceled or was declined, or the command failed."""
     CONFIGURATION = 2
-    """Wrong flags, project or configuration, or a confirmation was needed without a terminal."""
+    """Invalid flags, project or configuration, or a confirmation was needed without a terminal."""
     STACK_NOT_FOUND = 6
     """The stack does not exist, or no stack was selected."""
     CHANGES = 7
@@ -22,7 +22,7 @@ class Exit(enum.IntEnum):
     CANCELLED = 8
     """Stopped immediately by a second interrupt."""
     INTERNAL = 255
-    """A defect of this program."""
+    """A bug in this program."""
 
 
 class CliError(Exception):
@@ -37,8 +37,8 @@ class Declined(CliError):
     """The user declined. The message was printed already."""
 
 
-def misused(message: str) -> CliError:
-    """Return the error for wrong flags, files or settings."""
+def usage_error(message: str) -> CliError:
+    """Return the error for invalid flags, files or settings."""
     return CliError(message, Exit.CONFIGURATION)
 
 
@@ -59,10 +59,10 @@ def exit_code(error: BaseException) -> Exit:
         return Exit.STACK_NOT_FOUND
     if isinstance(error, KeyboardInterrupt) or getattr(error, "terminated", False):
         return Exit.CANCELLED
-    expected = isinstance(error, errors.EngineError | SystemExit) or is_about_a_file(error)
+    expected = isinstance(error, errors.EngineError | SystemExit) or is_file_error(error)
     return Exit.FAILURE if expected else Exit.INTERNAL
 
 
-def is_about_a_file(error: BaseException) -> TypeGuard[OSError]:
+def is_file_error(error: BaseException) -> TypeGuard[OSError]:
     """Return whether the error is about a file or folder that the command needs."""
     return isinstance(error, OSError) and error.filename is not None

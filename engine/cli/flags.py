@@ -81,7 +81,7 @@ OPERATION: Final = (
     ),
 )
 
-CONFIRMED: Final = (
+CONFIRMATION: Final = (
     switch("-y --yes", "proceed after the preview without confirmation"),
     switch("-f --skip-preview", "skip the preview and the confirmation"),
     switch("--preview-only", "stop after the preview"),

@@ -11,8 +11,8 @@ from rich.text import Text
 
 from engine.cli import arguments, config_commands, manifest_commands, stack_commands, state_commands, terminal
 from engine.cli import providers as registry
-from engine.cli.exit_codes import CliError, Declined, Exit, exit_code, is_about_a_file, misused
-from engine.cli.session import Given, Session
+from engine.cli.exit_codes import CliError, Declined, Exit, exit_code, is_file_error, usage_error
+from engine.cli.session import GlobalFlags, Session
 from engine.cli.terminal import Terminal
 from engine.errors import EngineError
 from engine.provider import ProviderFactory
@@ -65,8 +65,8 @@ COMMANDS: Final[Mapping[str, Command]] = {
 """The functions of the commands in `arguments`."""
 
 
-def own_command(env: Mapping[str, str]) -> str:
-    """Return the command that people type for this program: another one may have started it."""
+def command_name(env: Mapping[str, str]) -> str:
+    """Return the command name that users type. A wrapper can set it with `ENGINE_COMMAND`."""
     return env.get("ENGINE_COMMAND", MODULE)
 
 
@@ -82,29 +82,34 @@ def main(
     Uses the process's standard streams. Operations change its working folder while they run.
     """
     env = os.environ if env is None else env
-    talk = terminal.connect(env, color="auto", non_interactive=True)
+    console = terminal.connect(env, color="auto", non_interactive=True)
     verbose = False
     try:
-        args = arguments.parser(prog or own_command(env)).parse_args(
+        args = arguments.parser(prog or command_name(env)).parse_args(
             argv, argparse.Namespace(**arguments.DEFAULTS)
         )
         verbose = args.verbose
-        talk = terminal.connect(env, color=args.color, non_interactive=args.non_interactive)
-        return int(_run(args, env, talk, {**registry.factories(), **(providers or {})}))
+        console = terminal.connect(env, color=args.color, non_interactive=args.non_interactive)
+        return int(_run(args, env, console, {**registry.factories(), **(providers or {})}))
     except SystemExit as error:  # argparse, after --help
         return int(error.code or 0)
     # The top level: every error becomes a message for the user and an exit code.
     except (Exception, KeyboardInterrupt) as error:
-        return int(reported(error, talk, verbose=verbose))
+        return int(report_error(error, console, verbose=verbose))
 
 
 def _run(
-    args: argparse.Namespace, env: Mapping[str, str], talk: Terminal, providers: Mapping[str, ProviderFactory]
+    args: argparse.Namespace,
+    env: Mapping[str, str],
+    console: Terminal,
+    providers: Mapping[str, ProviderFactory],
 ) -> int:
     folder = _folder(args.cwd)
-    named = getattr(args, "name", None) if args.command in _TAKES_STACK else None
-    given = Given(stack=named or args.stack, backend=args.backend, config_file=args.config_file)
-    session = Session(folder, given, env, talk, providers)
+    stack_argument = getattr(args, "name", None) if args.command in _STACK_NAME_COMMANDS else None
+    global_flags = GlobalFlags(
+        stack=stack_argument or args.stack, backend=args.backend, config_file=args.config_file
+    )
+    session = Session(folder, global_flags, env, console, providers)
     try:
         return COMMANDS[args.command](session, args)
     finally:
@@ -113,29 +118,29 @@ def _run(
                 factory.close()
 
 
-_TAKES_STACK: Final = frozenset({"cancel", "stack init", "stack rm", "stack select"})
+_STACK_NAME_COMMANDS: Final = frozenset({"cancel", "stack init", "stack rm", "stack select"})
 """Commands whose positional argument is a stack's name."""
 
 
-def _folder(given: str) -> Path:
-    folder = Path(given).expanduser().absolute() if given else Path.cwd()
+def _folder(cwd: str) -> Path:
+    folder = Path(cwd).expanduser().absolute() if cwd else Path.cwd()
     if not folder.is_dir():
-        raise misused(f"--cwd {given}: no such folder")
+        raise usage_error(f"--cwd {cwd}: no such folder")
     return folder
 
 
-def reported(error: BaseException, talk: Terminal, *, verbose: bool) -> Exit:
+def report_error(error: BaseException, console: Terminal, *, verbose: bool) -> Exit:
     """Print an error for the user, and return the exit code."""
     code = exit_code(error)
     if verbose or code == Exit.INTERNAL:
-        talk.trace(error)
+        console.trace(error)
     if not isinstance(error, Declined):
-        talk.warn(Text("error: ", style="bold red").append(_text(error), style="default"))
+        console.warn(Text("error: ", style="bold red").append(_error_message(error), style="default"))
     return code
 
 
-def _text(error: BaseException) -> str:
-    if is_about_a_file(error):
+def _error_message(error: BaseException) -> str:
+    if is_file_error(error):
         return f"cannot open or write {error.filename}: {error.strerror}"
     is_for_users = isinstance(error, CliError | EngineError | UnreadableText)
     return str(error) if is_for_users else f"{type(error).__name__}: {error}"

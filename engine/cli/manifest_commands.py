@@ -1,8 +1,8 @@
-"""The command `manifests`: writes a stack's Kubernetes objects as files for a Git repository.
+"""The `manifests` command: writes a stack's Kubernetes objects as files for a Git repository.
 
-Left out are objects with a secret value, resources of other packages, objects that are only read, patches,
-and Jobs with a `ttlSecondsAfterFinished`, which would run again. Secrets in plain text are readable for their
-owner alone.
+It omits objects with a secret value, resources of other packages, objects that are only read, patches, and
+Jobs with `ttlSecondsAfterFinished`, which would run again. Files with plain-text Secrets are readable only by
+their owner.
 """
 
 import argparse
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import textfiles
 from engine import StackRef
-from engine.cli.exit_codes import CliError, misused, no_such_stack
+from engine.cli.exit_codes import CliError, no_such_stack, usage_error
 from engine.cli.session import Session
 
 if TYPE_CHECKING:
@@ -33,56 +33,58 @@ def _write_all(session: Session, args: argparse.Namespace, project: str, folder:
     from engine.kubernetes.yaml.export import KUSTOMIZATION, kustomization
 
     names = session.stacks.stacks(project)
-    exports = {name: _exported(session, args, StackRef(project, name)) for name in names}
-    full = sorted(name for name, export in exports.items() if export.files)
-    if not full:
+    exports = {name: _export_stack(session, args, StackRef(project, name)) for name in names}
+    non_empty = sorted(name for name, export in exports.items() if export.files)
+    if not non_empty:
         raise CliError(f"no stack in the project {project!r} has Kubernetes objects to write")
-    for gone in (folder / name for name in _earlier(folder) - set(full)):
-        if gone.is_dir():
-            _replace(gone, {}, private=False)
-    _replace(folder, {KUSTOMIZATION: kustomization(full, f"{project}/*")}, private=False)
-    for name in full:
-        _replace(folder / name, exports[name].files, private=args.show_secrets)
-    _tell(session, sum(len(exports[name].files) - 1 for name in full), folder, exports)
+    for stale_folder in (folder / name for name in _previous_export_files(folder) - set(non_empty)):
+        if stale_folder.is_dir():
+            _replace_files(stale_folder, {}, private=False)
+    _replace_files(folder, {KUSTOMIZATION: kustomization(non_empty, f"{project}/*")}, private=False)
+    for name in non_empty:
+        _replace_files(folder / name, exports[name].files, private=args.show_secrets)
+    _print_summary(session, sum(len(exports[name].files) - 1 for name in non_empty), folder, exports)
     return 0
 
 
 def _write_one(session: Session, args: argparse.Namespace, stack: StackRef, folder: Path) -> int:
     if not session.exists(stack):
         raise no_such_stack(stack.name)
-    export = _exported(session, args, stack)
+    export = _export_stack(session, args, stack)
     if not export.files:
-        raise CliError(f"stack '{stack.name}' has no Kubernetes objects to write: {_nothing(export)}")
-    _replace(folder, export.files, private=args.show_secrets)
-    _tell(session, len(export.files) - 1, folder, {stack.name: export})
+        raise CliError(
+            f"stack '{stack.name}' has no Kubernetes objects to write: {_empty_export_reason(export)}"
+        )
+    _replace_files(folder, export.files, private=args.show_secrets)
+    _print_summary(session, len(export.files) - 1, folder, {stack.name: export})
     return 0
 
 
-def _exported(session: Session, args: argparse.Namespace, stack: StackRef) -> "Export":
-    from engine.kubernetes.yaml.export import ExportRefused, export
+def _export_stack(session: Session, args: argparse.Namespace, stack: StackRef) -> "Export":
+    from engine.kubernetes.yaml.export import ExportError, export
     from engine.kubernetes.yaml.secret_store import SecretStore
 
     try:
         store = SecretStore.parse(args.secret_store) if args.secret_store else None
     except ValueError as error:
-        raise misused(
+        raise usage_error(
             f"invalid --secret-store {args.secret_store!r}: expected the name of a ClusterSecretStore, or "
             "SecretStore/<name>"
         ) from error
-    stacks = session.opened_stacks if args.show_secrets else session.stacks
+    stacks = session.unlocked_stacks if args.show_secrets else session.stacks
     deployment = stacks.export(stack, show_secrets=args.show_secrets)["deployment"]
     try:
         return export(deployment, stack=stack.name, store=store, plain=args.show_secrets)
-    except ExportRefused as error:
+    except ExportError as error:
         raise CliError(str(error)) from error
 
 
-def _replace(folder: Path, files: Mapping[str, str], *, private: bool) -> None:
+def _replace_files(folder: Path, files: Mapping[str, str], *, private: bool) -> None:
     """Write the files, and delete files of an earlier export that are not needed any more.
 
     With `private` only the owner can read them, because they contain secrets.
     """
-    stale = {entry for entry in _earlier(folder) if entry.endswith(".yaml")}
+    stale = {entry for entry in _previous_export_files(folder) if entry.endswith(".yaml")}
     folder.mkdir(parents=True, exist_ok=True)
     for name in stale | files.keys():
         (folder / name).unlink(missing_ok=True)
@@ -91,20 +93,20 @@ def _replace(folder: Path, files: Mapping[str, str], *, private: bool) -> None:
         (folder / name).write_text(text, encoding="utf-8")
 
 
-def _earlier(folder: Path) -> set[str]:
+def _previous_export_files(folder: Path) -> set[str]:
     """Return the files of an earlier export. Raises CliError if another program wrote the folder."""
-    from engine.kubernetes.yaml.export import KUSTOMIZATION, written_before
+    from engine.kubernetes.yaml.export import KUSTOMIZATION, exported_entries
 
     path = folder / KUSTOMIZATION
     if not path.exists():
         return set()
-    entries = written_before(textfiles.read(path))
+    entries = exported_entries(textfiles.read(path))
     if entries is None:
         raise CliError(f"{path} was not written by this command; choose another folder")
     return {*entries, KUSTOMIZATION}
 
 
-def _tell(session: Session, count: int, folder: Path, exports: Mapping[str, "Export"]) -> None:
+def _print_summary(session: Session, count: int, folder: Path, exports: Mapping[str, "Export"]) -> None:
     session.terminal.say(f"{count} manifests in {folder}")
     for name, export in exports.items():
         for line in export.left_out:
@@ -116,5 +118,5 @@ def _tell(session: Session, count: int, folder: Path, exports: Mapping[str, "Exp
         )
 
 
-def _nothing(export: "Export") -> str:
+def _empty_export_reason(export: "Export") -> str:
     return "; ".join(export.left_out) or "its state has none; check that the stack is deployed"

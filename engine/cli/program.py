@@ -1,6 +1,6 @@
 """Runs a project's program in this process, as Pulumi's language host does.
 
-The program gets its own working folder, `sys.path` and `sys.argv`, and its modules are imported anew for each
+The program gets its own working folder, `sys.path` and `sys.argv`. Its modules are imported again for each
 run.
 """
 
@@ -16,15 +16,15 @@ from typing import Final
 from pulumi import RunError
 
 import engine
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 
 _ENGINE: Final = Path(engine.__file__).parent
 
 
 class ProjectProgram:
-    """A program, given as file or as folder with `__main__.py`.
+    """A program, given as a file or as a folder with `__main__.py`.
 
-    Call it inside `surroundings`, which restores the process's settings afterwards.
+    Call it inside `isolated`, which restores the process's settings afterwards.
     """
 
     def __init__(self, path: Path) -> None:
@@ -32,14 +32,14 @@ class ProjectProgram:
         self._folder = self._path if self._path.is_dir() else self._path.parent
         script = self._path / "__main__.py" if self._path.is_dir() else self._path
         if not script.is_file():
-            raise misused(f"no program found at {script}; create it, or set `main` in Pulumi.yaml")
+            raise usage_error(f"no program found at {script}; create it, or set `main` in Pulumi.yaml")
 
     def __call__(self) -> None:
         """Run the program's code. Its registrations may still be in progress afterwards.
 
         `sys.exit()` ends it normally. An exit with a code or text raises RunError.
         """
-        self._forget_own_modules()
+        self._unload_project_modules()
         os.chdir(self._folder)
         sys.path.insert(0, str(self._folder))
         sys.argv = [str(self._path)]
@@ -50,14 +50,14 @@ class ProjectProgram:
                 raise RunError(f"the program exited with sys.exit({error.code!r})") from error
 
     @contextlib.contextmanager
-    def surroundings(self) -> Iterator[None]:
+    def isolated(self) -> Iterator[None]:
         """Restore the working folder, `sys.path`, `sys.argv` and the caller's modules afterwards."""
         folder, path, argv = os.getcwd(), list(sys.path), sys.argv
         modules = dict(sys.modules)
         try:
             yield
         finally:
-            self._forget_own_modules()
+            self._unload_project_modules()
             sys.modules.update(modules)
             os.chdir(folder)
             sys.path[:] = path
@@ -69,11 +69,11 @@ class ProjectProgram:
         inside = path.is_relative_to(self._folder) and not path.is_relative_to(_ENGINE)
         return inside and "site-packages" not in path.parts
 
-    def _forget_own_modules(self) -> None:
+    def _unload_project_modules(self) -> None:
         for name, module in list(sys.modules.items()):
-            if name != "__main__" and self._is_own(module):
+            if name != "__main__" and self._is_project_module(module):
                 del sys.modules[name]
 
-    def _is_own(self, module: ModuleType) -> bool:
+    def _is_project_module(self, module: ModuleType) -> bool:
         file = getattr(module, "__file__", None)
         return isinstance(file, str) and self.owns(file)

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import textfiles
 from engine.cli import yaml_file
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 
 FILE_NAMES: Final = ("Pulumi.yaml", "Pulumi.yml", "Pulumi.json")
 
@@ -46,20 +46,20 @@ def find(folder: Path) -> Project:
         for name in FILE_NAMES:
             if (candidate / name).is_file():
                 return read(candidate / name)
-    raise misused(
+    raise usage_error(
         f"no Pulumi.yaml project file found (searching upwards from {folder}). Change to a project "
         "folder, or specify one with --cwd"
     )
 
 
 def read(path: Path) -> Project:
-    """Read a project file. Raises CliError if it is not one of a Python project."""
+    """Read a project file. Raises CliError if it does not describe a Python project."""
     document = yaml_file.load(textfiles.read(path), str(path))
     if not isinstance(document, dict):
-        raise misused(f"{path} is not a project file: expected a map with at least `name` and `runtime`")
+        raise usage_error(f"{path} is not a project file: expected a map with at least `name` and `runtime`")
     name = document.get("name")
     if not isinstance(name, str) or not name:
-        raise misused(f"{path} has no `name`: add one")
+        raise usage_error(f"{path} has no `name`: add one")
     _check_runtime(path, document.get("runtime"))
     return Project(
         path=path,
@@ -67,7 +67,7 @@ def read(path: Path) -> Project:
         main=_text(path, document, "main") or ".",
         stack_config_dir=_text(path, document, "stackConfigDir") or ".",
         backend_url=_text(path, document.get("backend") or {}, "url"),
-        refresh=_refreshes(path, document.get("options") or {}),
+        refresh=_always_refreshes(path, document.get("options") or {}),
         config=document.get("config") or {},
     )
 
@@ -75,20 +75,20 @@ def read(path: Path) -> Project:
 def _check_runtime(path: Path, runtime: Any) -> None:
     name = runtime.get("name") if isinstance(runtime, dict) else runtime
     if name != "python":
-        raise misused(
+        raise usage_error(
             f"{path} has the runtime {name!r}; this engine runs Python programs only (`runtime: python`)"
         )
 
 
-def _refreshes(path: Path, options: Any) -> bool:
+def _always_refreshes(path: Path, options: Any) -> bool:
     """Return whether `options` ask for a refresh each time. Pulumi has no other option."""
     if options not in ({}, {"refresh": "always"}):
-        raise misused(f"{path}: `options` is {options!r}: only `refresh: always` is allowed")
+        raise usage_error(f"{path}: `options` is {options!r}: only `refresh: always` is allowed")
     return bool(options)
 
 
 def _text(path: Path, document: Any, key: str) -> str:
     value = document.get(key) if isinstance(document, dict) else document
     if value is not None and not isinstance(value, str):
-        raise misused(f"{path}: `{key}` is {value!r}: expected a string")
+        raise usage_error(f"{path}: `{key}` is {value!r}: expected a string")
     return value or ""

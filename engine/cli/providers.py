@@ -7,7 +7,7 @@ from typing import Final
 from engine.errors import Unsupported
 from engine.provider import Provider, ProviderFactory
 
-KNOWN: Final[Mapping[str, str]] = {
+BUILTIN_FACTORIES: Final[Mapping[str, str]] = {
     "kubernetes": "engine.kubernetes:KubernetesProviders",
     "aws": "engine.aws:AwsProviders",
 }
@@ -48,4 +48,4 @@ class LazyFactory:
 
 def factories() -> dict[str, ProviderFactory]:
     """Return the factories of the built-in packages."""
-    return {package: LazyFactory(package, address) for package, address in KNOWN.items()}
+    return {package: LazyFactory(package, address) for package, address in BUILTIN_FACTORIES.items()}

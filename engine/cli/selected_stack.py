@@ -13,9 +13,9 @@ from state_storage.stack_names import ORGANIZATION
 class Selection:
     """The selected stack of each backend, in the format of Pulumi 3.256 and later.
 
-    Older versions have one selection for all backends. It is used for backends without their own
-    (pkg/workspace/settings.go), and removed with the next selection, because older versions would then use
-    another stack.
+    Older versions store one selection for all backends. It applies to backends that have no selection of
+    their own (pkg/workspace/settings.go). The next selection removes it, because older versions would
+    otherwise use a different stack.
     """
 
     def __init__(self, project: Project, env: Mapping[str, str], backend: str) -> None:
@@ -52,5 +52,5 @@ class Selection:
 
 def _stacks(settings: Mapping[str, Any]) -> dict[str, Any]:
     """Return the selected stacks by backend URL."""
-    found = settings.get("stacks")
-    return found if isinstance(found, dict) else {}
+    stacks = settings.get("stacks")
+    return stacks if isinstance(stacks, dict) else {}

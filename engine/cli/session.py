@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from engine import Backend, StackRef, open_backend
 from engine.cli.backend import backend_url, named_backend, storage_options
-from engine.cli.exit_codes import CliError, Exit, misused, no_such_stack
+from engine.cli.exit_codes import CliError, Exit, no_such_stack, usage_error
 from engine.cli.passphrase import find_passphrase
 from engine.cli.project import Project, find
 from engine.cli.selected_stack import Selection
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class Given:
+class GlobalFlags:
     """The stack, backend and configuration file given by flags."""
 
     stack: str = ""
@@ -41,7 +41,7 @@ class Session:
     def __init__(
         self,
         folder: Path,
-        given: Given,
+        flags: GlobalFlags,
         env: Mapping[str, str],
         terminal: Terminal,
         providers: Mapping[str, ProviderFactory],
@@ -50,7 +50,7 @@ class Session:
         self.terminal = terminal
         self.folder = folder
         """The working folder. Relative paths on the command line start here."""
-        self._given = given
+        self._flags = flags
         self._providers = providers
 
     @functools.cached_property
@@ -61,18 +61,18 @@ class Session:
     @functools.cached_property
     def selection(self) -> Selection:
         """The project's selected stack."""
-        backend = named_backend(self._given.backend, self.env, self.project)
+        backend = named_backend(self._flags.backend, self.env, self.project)
         return Selection(self.project, self.env, backend)
 
     @functools.cached_property
     def stack(self) -> StackRef:
         """The stack of --stack, PULUMI_STACK or the selection, in this order."""
-        return self.named(self.stack_name)
+        return self.parse_stack_name(self.stack_name)
 
     @property
     def stack_name(self) -> str:
-        """The stack's name as given, maybe qualified."""
-        name = self._given.stack or self.env.get("PULUMI_STACK") or self.selection.get()
+        """The stack's name as the user gave it. It may be qualified."""
+        name = self._flags.stack or self.env.get("PULUMI_STACK") or self.selection.get()
         if not name:
             raise CliError(
                 "no stack selected; use `stack select` or `stack init` to choose one, or specify it with "
@@ -81,19 +81,21 @@ class Session:
             )
         return name
 
-    def named(self, name: str) -> StackRef:
+    def parse_stack_name(self, name: str) -> StackRef:
         """Return the stack of a name, which may be qualified: `organization/project/stack`."""
         qualifier, _, short = name.rpartition("/")
         full = f"{ORGANIZATION}/{self.project.name}"
         if qualifier not in ("", ORGANIZATION, self.project.name, full):
-            raise misused(f"the stack {name!r} is not in this project: expected {full}/{short}")
+            raise usage_error(f"the stack {name!r} is not in this project: expected {full}/{short}")
         return StackRef(self.project.name, short)
 
     @functools.cached_property
     def file(self) -> StackFile:
         """The stack's file, or that of --config-file."""
-        given = self._given.config_file
-        return StackFile(self.folder / given if given else self.project.stack_file(self.stack.name))
+        config_file = self._flags.config_file
+        return StackFile(
+            self.folder / config_file if config_file else self.project.stack_file(self.stack.name)
+        )
 
     @functools.cached_property
     def engine(self) -> "Engine":
@@ -118,7 +120,7 @@ class Session:
         return Stacks(self._backend, options=storage_options(self.env))
 
     @functools.cached_property
-    def opened_stacks(self) -> Stacks:
+    def unlocked_stacks(self) -> Stacks:
         """The stored stacks, with the passphrase for their secrets."""
         return Stacks(self._backend, passphrase=self.passphrase, options=storage_options(self.env))
 
@@ -129,8 +131,8 @@ class Session:
         Stacks(self._backend, salt=self.file.salt, options=storage_options(self.env)).init(self.stack)
         self.file.save()
 
-    def forget(self, stack: StackRef, *, force: bool = False, keep_file: bool = False) -> None:
-        """Remove the stack, its file and its selection. With resources left this needs `force`."""
+    def remove_stack(self, stack: StackRef, *, force: bool = False, keep_file: bool = False) -> None:
+        """Remove the stack, its file and its selection. Requires `force` if the stack has resources."""
         self.stacks.remove(stack, force=force)
         if not keep_file:
             self.project.stack_file(stack.name).unlink(missing_ok=True)
@@ -167,14 +169,14 @@ class Session:
         return self.stack
 
     def encrypt(self, text: str) -> str:
-        """Encrypt a text of the configuration. Adds a salt record to the file if there is none."""
+        """Encrypt a configuration value. Adds a salt record to the file if there is none."""
         self.file.salt = self.salt or encryption.new_state(self.passphrase)
         return encryption.encrypt(encryption.open_state(self.passphrase, self.file.salt), text)
 
     def decrypt(self, token: str) -> str:
-        """Decrypt a text of the configuration."""
+        """Decrypt a configuration value."""
         if not self.file.salt:
-            raise misused(f"{self.file.path} has secrets but no `encryptionsalt` to decrypt them")
+            raise usage_error(f"{self.file.path} has secrets but no `encryptionsalt` to decrypt them")
         return encryption.decrypt(encryption.open_state(self.passphrase, self.file.salt), token)
 
     def adopt_salt(self) -> None:
@@ -185,7 +187,7 @@ class Session:
 
     @functools.cached_property
     def _backend(self) -> Backend:
-        return open_backend(backend_url(self._given.backend, self.env, self._project_if_any()))
+        return open_backend(backend_url(self._flags.backend, self.env, self._project_if_any()))
 
     def _project_if_any(self) -> Project | None:
         try:

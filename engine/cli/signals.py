@@ -11,20 +11,20 @@ from typing import Final
 
 from engine import Cancellation
 
-FIRST: Final = (
+CANCELLING_MESSAGE: Final = (
     "^C received; cancelling. If you would like to terminate immediately, press ^C again.\n"
     "Note that terminating immediately may lead to orphaned resources and other inconsistencies."
 )
-SECOND: Final = "^C received; terminating"
+TERMINATING_MESSAGE: Final = "^C received; terminating"
 _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 
 
 @contextlib.contextmanager
-def interruptible(tell: Callable[[str], None]) -> Iterator[Cancellation]:
+def interruptible(notify: Callable[[str], None]) -> Iterator[Cancellation]:
     """Return a cancellation that SIGINT and SIGTERM trigger. A third signal raises KeyboardInterrupt.
 
-    `tell` shows a message to the user. It is called in the signal handler. On other threads than the main one
-    signals are not handled.
+    `notify` shows a message to the user. It is called in the signal handler. Signals are handled only on the
+    main thread.
     """
     cancellation = Cancellation()
     if threading.current_thread() is not threading.main_thread():
@@ -34,17 +34,17 @@ def interruptible(tell: Callable[[str], None]) -> Iterator[Cancellation]:
     def handle(number: int, _: FrameType | None) -> None:
         if not cancellation.cancelled:
             cancellation.cancel()
-            tell(FIRST)
+            notify(CANCELLING_MESSAGE)
             return
         signal.signal(number, signal.default_int_handler)
         cancellation.terminate()
-        tell(SECOND)
+        notify(TERMINATING_MESSAGE)
 
-    before = {number: signal.signal(number, handle) for number in _SIGNALS}
+    previous_handlers = {number: signal.signal(number, handle) for number in _SIGNALS}
     try:
         yield cancellation
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import textfiles
 from engine.cli import config_values, confirmation, terminal, times
-from engine.cli.exit_codes import CliError, misused
+from engine.cli.exit_codes import CliError, usage_error
 from engine.cli.session import Session
 from engine.reporting.masking import MASK
 from engine.state import urns
@@ -44,13 +44,13 @@ def ls(session: Session, args: argparse.Namespace) -> int:
     """Print the stacks of the project, or of all projects."""
     project = None if args.all else (args.project or session.project.name)
     selected = "" if args.all else session.selection.get()
-    found = session.stacks.list_stacks(project)
+    summaries = session.stacks.list_stacks(project)
     if args.json:
-        session.terminal.say(json.dumps([_summary(item, selected, args.all) for item in found], indent=2))
+        session.terminal.say(json.dumps([_summary(item, selected, args.all) for item in summaries], indent=2))
         return 0
     now = datetime.datetime.now(datetime.UTC)
     rows = []
-    for item in found:
+    for item in summaries:
         name = str(item.ref) if args.all else item.ref.name + ("*" if item.ref.name == selected else "")
         updated = (
             "in progress" if item.locked else times.ago(item.last_update, now) if item.last_update else "n/a"
@@ -74,18 +74,18 @@ def init(session: Session, args: argparse.Namespace) -> int:
 
 
 def rm(session: Session, args: argparse.Namespace) -> int:
-    """Remove a stack and its file. With resources left this needs --force."""
+    """Remove a stack and its file. Requires --force if the stack has resources."""
     stack = session.existing
     warning = f"This will permanently remove the '{stack.name}' stack!"
     confirmation.ask_for_name(session.terminal, warning, stack.name, yes=args.yes)
-    session.forget(stack, force=args.force, keep_file=args.preserve_config)
+    session.remove_stack(stack, force=args.force, keep_file=args.preserve_config)
     session.terminal.say(f"Stack '{stack.name}' has been removed!")
     return 0
 
 
 def rename(session: Session, args: argparse.Namespace) -> int:
     """Rename the stack, its file and the selection."""
-    stack, new = session.stack, session.named(args.new_name)
+    stack, new = session.stack, session.parse_stack_name(args.new_name)
     file, target = session.project.stack_file(stack.name), session.project.stack_file(new.name)
     if target.exists():
         raise CliError(f"{target} already exists and would be overwritten; remove it first")
@@ -107,7 +107,7 @@ def select(session: Session, args: argparse.Namespace) -> int:
 
 
 def unselect(session: Session, _: argparse.Namespace) -> int:
-    """Select no stack."""
+    """Clear the stack selection."""
     session.selection.put("")
     return 0
 
@@ -125,14 +125,14 @@ def export(session: Session, args: argparse.Namespace) -> int:
 
 
 def import_deployment(session: Session, args: argparse.Namespace) -> int:
-    """Replace the state by an exported deployment, from a file or the standard input."""
+    """Replace the state with an exported deployment, from a file or the standard input."""
     try:
-        text = textfiles.read(Path(args.file)) if args.file else session.terminal.piped()
+        text = textfiles.read(Path(args.file)) if args.file else session.terminal.read_stdin()
         deployment = json.loads(text, parse_float=number)
     except ValueError as error:
-        raise misused(f"the deployment is not valid JSON: {error}") from error
+        raise usage_error(f"the deployment is not valid JSON: {error}") from error
     if not isinstance(deployment, dict):
-        raise misused("the deployment is not a JSON object; use a file written by `stack export`")
+        raise usage_error("the deployment is not a JSON object; use a file written by `stack export`")
     # Importing secrets needs the passphrase, to check that they can be decrypted.
     engine = session.engine if '"plaintext"' in text or '"salt"' in text else session.stacks
     for warning in engine.import_deployment(session.stack, deployment, force=args.force):
@@ -144,22 +144,22 @@ def import_deployment(session: Session, args: argparse.Namespace) -> int:
 def output(session: Session, args: argparse.Namespace) -> int:
     """Print the stack's outputs, or one of them. Secrets are masked without --show-secrets."""
     stack = session.existing
-    found = (session.engine if session.state_salt else session.stacks).outputs(stack)
-    hidden = frozenset() if args.show_secrets else found.secret_names
-    shown = {name: MASK if name in hidden else value for name, value in sorted(found.values.items())}
+    outputs = (session.engine if session.state_salt else session.stacks).outputs(stack)
+    hidden = frozenset() if args.show_secrets else outputs.secret_names
+    visible = {name: MASK if name in hidden else value for name, value in sorted(outputs.values.items())}
     say = session.terminal.say
     if args.name is not None:
-        if args.name not in shown:
+        if args.name not in visible:
             raise CliError(f"current stack does not have output property '{args.name}'")
-        one = shown[args.name]
-        say(json.dumps(one, indent=2) if args.json else config_values.text_of(one))
+        output_value = visible[args.name]
+        say(json.dumps(output_value, indent=2) if args.json else config_values.text_of(output_value))
     elif args.json:
-        say(json.dumps(shown, indent=2))
+        say(json.dumps(visible, indent=2))
     elif args.shell:
-        for name, value in shown.items():
+        for name, value in visible.items():
             say(f"{name}={shlex.quote(config_values.text_of(value))}")
     else:
-        _output_table(session, shown)
+        _output_table(session, visible)
     return 0
 
 
@@ -210,13 +210,13 @@ def _resource_rows(resources: list[Mapping[str, Any]], *, urn: bool) -> list[tup
         children.setdefault(parent if parent in known else "", []).append(raw)
     rows: list[tuple[str, str]] = []
 
-    def add(raw: Mapping[str, Any], before: str, inside: str) -> None:
+    def add(raw: Mapping[str, Any], prefix: str, child_prefix: str) -> None:
         name = raw["urn"] if urn else urns.parse(raw["urn"]).name
-        rows.append((f"    {before}{raw['type']}", name))
-        below = children.get(raw["urn"], [])
-        for child in below:
-            last = child is below[-1]
-            add(child, inside + ("└─ " if last else "├─ "), inside + ("   " if last else "│  "))
+        rows.append((f"    {prefix}{raw['type']}", name))
+        child_resources = children.get(raw["urn"], [])
+        for child in child_resources:
+            last = child is child_resources[-1]
+            add(child, child_prefix + ("└─ " if last else "├─ "), child_prefix + ("   " if last else "│  "))
 
     for root in children.get("", []):
         add(root, "", "")
@@ -235,12 +235,12 @@ def _summary(item: Any, selected: str, qualified: bool) -> dict[str, Any]:
     }
 
 
-def _output_table(session: Session, shown: Mapping[str, Any]) -> None:
-    if not shown:
+def _output_table(session: Session, outputs: Mapping[str, Any]) -> None:
+    if not outputs:
         session.terminal.say("Current stack outputs (0):\n    No output values currently in this stack")
         return
-    rows = [(f"    {name}", config_values.text_of(value)) for name, value in shown.items()]
-    session.terminal.say(f"Current stack outputs ({len(shown)}):")
+    rows = [(f"    {name}", config_values.text_of(value)) for name, value in outputs.items()]
+    session.terminal.say(f"Current stack outputs ({len(outputs)}):")
     session.terminal.say(terminal.table(("    OUTPUT", "VALUE"), rows))
 
 
@@ -252,14 +252,14 @@ def _history_entry(session: Session, entry: Mapping[str, Any], show_secrets: boo
             config[key] = {"secret": True}
         else:
             config[key] = {
-                "value": config_values.text_of(config_values.revealed(value, session.decrypt)),
+                "value": config_values.text_of(config_values.reveal(value, session.decrypt)),
                 "secret": secret,
             }
-    moments = {
+    timestamps = {
         name: times.iso(datetime.datetime.fromtimestamp(entry[name], datetime.UTC))
         for name in ("startTime", "endTime")
     }
-    return {**entry, **moments, "config": config}
+    return {**entry, **timestamps, "config": config}
 
 
 def _history_text(entry: Mapping[str, Any], *, full_dates: bool) -> str:

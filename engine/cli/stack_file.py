@@ -1,6 +1,6 @@
 """A stack's file Pulumi.<stack>.yaml: its configuration and the salt record of its secrets.
 
-It is written in Pulumi's layout. Comments and unknown keys stay.
+It is written in Pulumi's layout. Comments and unknown keys are preserved.
 """
 
 import os
@@ -9,7 +9,7 @@ from typing import Any
 
 import textfiles
 from engine.cli import yaml_file
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 
 
 class StackFile:
@@ -21,7 +21,7 @@ class StackFile:
         self._text = textfiles.read(path) if path.exists() else ""
         document = yaml_file.load(self._text, str(path)) or {}
         if not isinstance(document, dict) or not isinstance(document.get("config") or {}, dict):
-            raise misused(
+            raise usage_error(
                 f"{path} is not a stack configuration file: expected a map, with a map under `config`"
             )
         self._document: dict[str, Any] = document
@@ -29,16 +29,16 @@ class StackFile:
         """The values by full key, as written: scalars, lists, maps, `{secure: ...}`."""
         self.salt: str = document.get("encryptionsalt") or ""
         """The salt record, `v1:<salt>:<verifier>`. Empty if there is none."""
-        self._refuse_unsupported()
+        self._reject_unsupported()
 
     def save(self) -> None:
         """Write the file if the content changed."""
-        wanted = dict(self._document)
+        document = dict(self._document)
         for key, value in (("encryptionsalt", self.salt), ("config", self.config)):
-            wanted.pop(key, None) if not value else wanted.update({key: value})
-        if wanted != self._document:
-            self._write(yaml_file.edited(self._text, wanted) if wanted else "{}\n")
-            self._document = wanted
+            document.pop(key, None) if not value else document.update({key: value})
+        if document != self._document:
+            self._write(yaml_file.update_document(self._text, document) if document else "{}\n")
+            self._document = document
 
     def _write(self, text: str) -> None:
         self.path.parent.mkdir(parents=True, exist_ok=True)
@@ -47,14 +47,14 @@ class StackFile:
         temporary.replace(self.path)
         self._text = text
 
-    def _refuse_unsupported(self) -> None:
+    def _reject_unsupported(self) -> None:
         provider = self._document.get("secretsprovider") or "passphrase"
         if provider != "passphrase":
-            raise misused(
+            raise usage_error(
                 f"{self.path}: secrets provider {provider!r} is not supported; this engine supports "
                 "'passphrase'. Change it with `pulumi stack change-secrets-provider passphrase`"
             )
         if self._document.get("environment"):
-            raise misused(
+            raise usage_error(
                 f"{self.path}: `environment` (Pulumi ESC) is not supported; move the values to `config`"
             )

@@ -6,80 +6,85 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Final
 
 from engine.cli import confirmation
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 from engine.cli.session import Session
 from engine.errors import EngineError
 
 Document = dict[str, Any]
 
-_PROTECTING: Final = (
+_PROTECT_WARNING: Final = (
     "This will protect by modifying the stack state directly.\n"
     "If your program does not also set the 'protect' resource option, the resource is unprotected the next "
     "time that your program runs (e.g. as part of an `up`)"
 )
-_EDITING: Final = "This command will edit your stack's state directly."
+_EDIT_WARNING: Final = "This command will edit your stack's state directly."
 
 
 def protect(session: Session, args: argparse.Namespace) -> int:
     """Protect resources against deletion, until the program changes the protection."""
-    return _protect(session, args, wanted=True, warning=_PROTECTING)
+    return _protect(session, args, enabled=True, warning=_PROTECT_WARNING)
 
 
 def unprotect(session: Session, args: argparse.Namespace) -> int:
     """Allow the deletion of resources, until the program changes the protection."""
-    return _protect(session, args, wanted=False, warning=_EDITING)
+    return _protect(session, args, enabled=False, warning=_EDIT_WARNING)
 
 
 def remove(session: Session, args: argparse.Namespace) -> int:
     """Remove resources from the state without deleting them."""
     if args.all and args.urns:
-        raise misused("cannot specify a resource URN when deleting all resources")
-    _check(session, args, "deleted", _EDITING)
+        raise usage_error("cannot specify a resource URN when deleting all resources")
+    _validate_and_confirm(session, args, "deleted", _EDIT_WARNING)
 
-    chosen = None if args.all else args.urns
+    selected_urns = None if args.all else args.urns
     count = session.stacks.edit(
         session.stack,
-        lambda found: without(found, chosen, force=args.force, dependents=args.target_dependents),
+        lambda resources: without_resources(
+            resources, selected_urns, force=args.force, dependents=args.target_dependents
+        ),
     )
     session.terminal.say("Resource deleted" if count == 1 else f"{count} resources deleted")
     return 0
 
 
-def _protect(session: Session, args: argparse.Namespace, *, wanted: bool, warning: str) -> int:
-    done = "protected" if wanted else "unprotected"
-    _check(session, args, done, warning)
-    chosen = None if args.all else frozenset(args.urns)
-    session.stacks.edit(session.stack, lambda found: protected(found, chosen, wanted=wanted))
-    session.terminal.say(f"{'All' if chosen is None else len(chosen)} resources {done}")
+def _protect(session: Session, args: argparse.Namespace, *, enabled: bool, warning: str) -> int:
+    past_tense = "protected" if enabled else "unprotected"
+    _validate_and_confirm(session, args, past_tense, warning)
+    selected_urns = None if args.all else frozenset(args.urns)
+    session.stacks.edit(
+        session.stack, lambda resources: with_protection(resources, selected_urns, wanted=enabled)
+    )
+    session.terminal.say(f"{'All' if selected_urns is None else len(selected_urns)} resources {past_tense}")
     return 0
 
 
-def _check(session: Session, args: argparse.Namespace, done: str, warning: str) -> None:
+def _validate_and_confirm(session: Session, args: argparse.Namespace, past_tense: str, warning: str) -> None:
     """Check that resources were given, and ask for a confirmation on a terminal."""
     if not (args.urns or args.all):
-        raise misused(
-            f"no resources to be {done} were specified: use --all, or URNs from `stack --show-urns`"
+        raise usage_error(
+            f"no resources to be {past_tense} were specified: use --all, or URNs from `stack --show-urns`"
         )
     confirmation.ask_for_confirmation(session.terminal, warning, yes=args.yes)
 
 
-def protected(
+def with_protection(
     resources: Sequence[Document], chosen: Collection[str] | None, *, wanted: bool
 ) -> list[Document]:
     """Return the resources with protection turned on or off for the chosen URNs.
 
-    None chooses all. Ignores old halves of replacements. Raises EngineError for an unknown URN.
+    None chooses all. Ignores replaced resources that are pending deletion. Raises EngineError for an unknown
+    URN.
     """
-    alive = [raw["urn"] for raw in resources if not raw.get("delete")]
-    chosen = frozenset(alive if chosen is None else chosen)
-    _refuse_unknown(chosen, alive)
+    live_urns = [raw["urn"] for raw in resources if not raw.get("delete")]
+    chosen = frozenset(live_urns if chosen is None else chosen)
+    _reject_unknown_urns(chosen, live_urns)
     return [
         _with_protect(raw, wanted) if raw["urn"] in chosen and not raw.get("delete") else raw
         for raw in resources
     ]
 
 
-def without(
+def without_resources(
     resources: Sequence[Document],
     chosen: Iterable[str] | None,
     *,
@@ -88,21 +93,21 @@ def without(
 ) -> list[Document]:
     """Return the resources without those of the chosen URNs.
 
-    None chooses all. If a URN has several resources, the live one is removed, else one that waits for its
-    deletion. `dependents` removes the resources that depend on them too. Raises EngineError for an unknown
+    None chooses all. If a URN has several resources, the live one is removed, or else one that is pending
+    deletion. `dependents` also removes the resources that depend on them. Raises EngineError for an unknown
     URN, for protected resources without `force`, and for resources with dependents without `dependents`.
     """
-    every = range(len(resources))
-    selected = set(every) if chosen is None else {_position(resources, urn) for urn in chosen}
-    needing = _dependents(resources, selected)
-    if needing and not dependents:
-        text = "".join(f"\n * {resources[index]['urn']}" for index in sorted(needing))
+    all_indexes = range(len(resources))
+    selected = set(all_indexes) if chosen is None else {_position(resources, urn) for urn in chosen}
+    dependent_indexes = _dependents(resources, selected)
+    if dependent_indexes and not dependents:
+        text = "".join(f"\n * {resources[index]['urn']}" for index in sorted(dependent_indexes))
         roots = ", ".join(resources[index]["urn"] for index in sorted(selected))
         raise EngineError(
             f"{roots} can't be safely deleted because the following resources depend on it:{text}\nDelete "
             "those resources first or pass --target-dependents"
         )
-    selected |= needing
+    selected |= dependent_indexes
     protected = [resources[index]["urn"] for index in sorted(selected) if resources[index].get("protect")]
     if protected and not force:
         raise EngineError(
@@ -112,15 +117,15 @@ def without(
     return [raw for index, raw in enumerate(resources) if index not in selected]
 
 
-def _with_protect(raw: Document, wanted: bool) -> Document:
+def _with_protect(raw: Document, enabled: bool) -> Document:
     rest = {key: item for key, item in raw.items() if key != "protect"}
-    return {**rest, "protect": True} if wanted else rest
+    return {**rest, "protect": True} if enabled else rest
 
 
 def _position(resources: Sequence[Document], urn: str) -> int:
-    found = [index for index, raw in enumerate(resources) if raw["urn"] == urn]
-    _refuse_unknown([urn] if not found else (), [raw["urn"] for raw in resources])
-    return next((index for index in found if not resources[index].get("delete")), found[0])
+    matches = [index for index, raw in enumerate(resources) if raw["urn"] == urn]
+    _reject_unknown_urns([urn] if not matches else (), [raw["urn"] for raw in resources])
+    return next((index for index in matches if not resources[index].get("delete")), matches[0])
 
 
 def _dependents(resources: Sequence[Document], roots: set[int]) -> set[int]:
@@ -128,16 +133,20 @@ def _dependents(resources: Sequence[Document], roots: set[int]) -> set[int]:
 
     Dependents always come after the resources that they need.
     """
-    gone = {resources[index]["urn"] for index in roots}
-    found: set[int] = set()
+    removed_urns = {resources[index]["urn"] for index in roots}
+    indexes: set[int] = set()
     for index, raw in enumerate(resources):
-        if index > min(roots, default=0) and index not in roots and not gone.isdisjoint(_needs(raw)):
-            gone.add(raw["urn"])
-            found.add(index)
-    return found
+        if (
+            index > min(roots, default=0)
+            and index not in roots
+            and not removed_urns.isdisjoint(_dependency_urns(raw))
+        ):
+            removed_urns.add(raw["urn"])
+            indexes.add(index)
+    return indexes
 
 
-def _needs(raw: Document) -> Iterable[str]:
+def _dependency_urns(raw: Document) -> Iterable[str]:
     yield from (raw.get("parent") or "", raw.get("deletedWith") or "")
     yield (raw.get("provider") or "").rpartition("::")[0]
     yield from raw.get("dependencies") or ()
@@ -146,10 +155,10 @@ def _needs(raw: Document) -> Iterable[str]:
         yield from urns_ or ()
 
 
-def _refuse_unknown(chosen: Iterable[str], known: Sequence[str]) -> None:
+def _reject_unknown_urns(chosen: Iterable[str], known: Sequence[str]) -> None:
     for urn in chosen:
         if urn not in known:
-            similar = "".join(f"\n  {found}" for found in difflib.get_close_matches(urn, known))
+            similar = "".join(f"\n  {match}" for match in difflib.get_close_matches(urn, known))
             hint = f"\nDid you mean:{similar}" if similar else ""
             raise EngineError(
                 f"No such resource {urn!r} exists in the current state{hint}\nTo see the list of URNs in a "

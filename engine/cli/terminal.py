@@ -50,19 +50,19 @@ class Terminal:
 
     def ask(self, question: str) -> str:
         """Return the answer, stripped. Raises CliError if the input ends or is interrupted."""
-        return self._answer(self.read_line, question).strip()
+        return self._prompt(self.read_line, question).strip()
 
     def ask_secret(self, question: str) -> str:
         """Return an answer without echoing it."""
-        return self._answer(self.read_secret, question)
+        return self._prompt(self.read_secret, question)
 
     @staticmethod
-    def piped() -> str:
+    def read_stdin() -> str:
         """Return the text of the standard input."""
         return textfiles.decode(sys.stdin.buffer.read(), "standard input")
 
     @staticmethod
-    def _answer(read: Callable[[str], str], question: str) -> str:
+    def _prompt(read: Callable[[str], str], question: str) -> str:
         try:
             return read(question)
         except (EOFError, KeyboardInterrupt) as error:
@@ -119,14 +119,14 @@ class PipeTolerantStream(io.TextIOBase):
             self._drop("")
 
     def _drop(self, text: str) -> int:
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, self._stream.fileno())
-        os.close(nowhere)
+        devnull = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(devnull, self._stream.fileno())
+        os.close(devnull)
         return len(text)
 
 
 def _console(stream: TextIO, color: str) -> Console:
-    # Output that is not for a terminal may be read by programs, so that lines must not be wrapped.
+    # Programs may read output that does not go to a terminal, so its lines must not be wrapped.
     width = None if stream.isatty() else 10_000
     force = True if color == "always" else None
     return Console(

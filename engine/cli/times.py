@@ -1,4 +1,4 @@
-"""Plain tables and relative times, as in Pulumi's lists."""
+"""Formats and parses times and durations, as Pulumi's CLI does."""
 
 import argparse
 import datetime

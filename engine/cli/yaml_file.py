@@ -5,7 +5,7 @@ from typing import Any, Final, TypeGuard
 
 import yaml
 
-from engine.cli.exit_codes import misused
+from engine.cli.exit_codes import usage_error
 
 _NULL: Final = re.compile(r"~|null|Null|NULL|")
 _BOOL: Final = re.compile(r"true|True|TRUE|false|False|FALSE")
@@ -21,7 +21,7 @@ class _Loader(yaml.SafeLoader):
     yaml_implicit_resolvers: dict[str, Any] = {}  # noqa: RUF012 - PyYAML requires a class attribute
 
 
-def _integer(_: yaml.SafeLoader, node: yaml.ScalarNode) -> int | float:
+def _construct_int(_: yaml.SafeLoader, node: yaml.ScalarNode) -> int | float:
     text = node.value.replace("_", "")
     digits = text.lstrip("+-")
     octal = len(digits) > 1 and digits.startswith("0") and digits.isdigit()
@@ -31,7 +31,7 @@ def _integer(_: yaml.SafeLoader, node: yaml.ScalarNode) -> int | float:
         return float(text)
 
 
-def _real(_: yaml.SafeLoader, node: yaml.ScalarNode) -> float:
+def _construct_float(_: yaml.SafeLoader, node: yaml.ScalarNode) -> float:
     return float(node.value.replace("_", "").lower().replace(".inf", "inf").replace(".nan", "nan"))
 
 
@@ -41,10 +41,10 @@ for _tag, _pattern, _first in (
     ("int", _INT, list("-+0123456789")),
     ("float", _FLOAT, list("-+0123456789.")),
 ):
-    _whole = re.compile(f"(?:{_pattern.pattern})$")
-    _Loader.add_implicit_resolver(f"tag:yaml.org,2002:{_tag}", _whole, _first)
-_Loader.add_constructor("tag:yaml.org,2002:int", _integer)
-_Loader.add_constructor("tag:yaml.org,2002:float", _real)
+    _anchored = re.compile(f"(?:{_pattern.pattern})$")
+    _Loader.add_implicit_resolver(f"tag:yaml.org,2002:{_tag}", _anchored, _first)
+_Loader.add_constructor("tag:yaml.org,2002:int", _construct_int)
+_Loader.add_constructor("tag:yaml.org,2002:float", _construct_float)
 
 
 class _Dumper(yaml.SafeDumper):
@@ -65,7 +65,7 @@ def _is_ambiguous(dumper: yaml.SafeDumper, value: str) -> bool:
     )
 
 
-def _text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
+def _represent_str(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
     style = None
     if "\n" in value:
         style = "|"
@@ -74,7 +74,7 @@ def _text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
     return dumper.represent_scalar("tag:yaml.org,2002:str", value, style)
 
 
-_Dumper.add_representer(str, _text)
+_Dumper.add_representer(str, _represent_str)
 
 
 def load(text: str, where: str) -> Any:
@@ -82,7 +82,7 @@ def load(text: str, where: str) -> Any:
     try:
         return yaml.load(text, _Loader)  # noqa: S506 - a SafeLoader
     except (yaml.YAMLError, ValueError) as error:
-        raise misused(f"{where} is not valid YAML: {error}") from error
+        raise usage_error(f"{where} is not valid YAML: {error}") from error
 
 
 def dump(value: Any) -> str:
@@ -90,10 +90,10 @@ def dump(value: Any) -> str:
     return str(yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=float("inf")))
 
 
-def edited(text: str, new: dict[str, Any]) -> str:
+def update_document(text: str, new: dict[str, Any]) -> str:
     """Return the document with the value `new`. Unchanged parts keep their text and comments.
 
-    New keys are added at the end. A document without block layout is written completely anew.
+    New keys are added at the end. A document without block layout is rewritten completely.
     """
     node = yaml.compose(text, _Loader)
     if not _is_block(node):
@@ -102,15 +102,16 @@ def edited(text: str, new: dict[str, Any]) -> str:
     if lines and not lines[-1].endswith("\n"):
         lines[-1] += "\n"
     edits = sorted(_edits(node, new), key=lambda edit: edit[:2])
-    # From the end, so that line numbers stay valid. Of two insertions at one line the outer one comes last.
+    # Edit from the end, so that line numbers stay valid. Of two insertions at one line, the outer one comes
+    # last.
     for start, end, replacement in reversed(edits):
         lines[start:end] = replacement
     result = "".join(lines)
-    # YAML allows more layouts than the line arithmetic supports. If the result differs, write it anew.
-    return result if _says(result, new) else dump(new)
+    # Line-based edits do not support every YAML layout. If the result differs, rewrite the document.
+    return result if _parses_to(result, new) else dump(new)
 
 
-def _says(text: str, value: dict[str, Any]) -> bool:
+def _parses_to(text: str, value: dict[str, Any]) -> bool:
     try:
         return bool(yaml.load(text, _Loader) == value)  # noqa: S506 - a SafeLoader
     except (yaml.YAMLError, ValueError):
@@ -138,12 +139,12 @@ def _entry_edits(key: yaml.Node, value: yaml.Node, new: dict[str, Any], indent: 
     start, end = key.start_mark.line, _last_line(value) + 1
     if key.value not in new:
         return [(start, end, [])]
-    wanted = new[key.value]
-    if _says(yaml.serialize(value, Dumper=yaml.SafeDumper), wanted):
+    new_value = new[key.value]
+    if _parses_to(yaml.serialize(value, Dumper=yaml.SafeDumper), new_value):
         return []
-    if _is_block(value) and isinstance(wanted, dict) and wanted:
-        return _edits(value, wanted)
-    return [(start, end, _indented({key.value: wanted}, indent))]
+    if _is_block(value) and isinstance(new_value, dict) and new_value:
+        return _edits(value, new_value)
+    return [(start, end, _indented({key.value: new_value}, indent))]
 
 
 def _indented(value: dict[str, Any], indent: int) -> list[str]:

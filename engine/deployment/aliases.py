@@ -16,19 +16,19 @@ def candidates(goal: Goal, *, stack: str, project: str, parent_alias: str | None
 
     `parent_alias` is the parent's old URN, if the parent was found by an alias.
     """
-    own = [_collapsed(alias, goal, stack, project) for alias in goal.aliases]
+    direct = [_alias_to_urn(alias, goal, stack, project) for alias in goal.aliases]
     if not parent_alias:
-        return list(dict.fromkeys(own))
+        return list(dict.fromkeys(direct))
     parent_name = urns.parse(goal.parent).name
-    identities = [(goal.name, goal.type), *((urns.parse(urn).name, urns.parse(urn).type) for urn in own)]
+    identities = [(goal.name, goal.type), *((urns.parse(urn).name, urns.parse(urn).type) for urn in direct)]
     implied = [
         urns.inherited_alias(name=name, type_=type_, parent_name=parent_name, parent_alias=parent_alias)
         for name, type_ in identities
     ]
-    return list(dict.fromkeys([*own, *implied]))
+    return list(dict.fromkeys([*direct, *implied]))
 
 
-def _collapsed(alias: Alias, goal: Goal, stack: str, project: str) -> str:
+def _alias_to_urn(alias: Alias, goal: Goal, stack: str, project: str) -> str:
     if alias.urn:
         return alias.urn
     parent = alias.parent or ("" if alias.no_parent else goal.parent)
@@ -41,19 +41,25 @@ def _collapsed(alias: Alias, goal: Goal, stack: str, project: str) -> str:
     )
 
 
-def renamed(states: tuple[ResourceState, ...], names: Mapping[str, str]) -> Iterator[ResourceState]:
+def with_renamed_references(
+    states: tuple[ResourceState, ...], names: Mapping[str, str]
+) -> Iterator[ResourceState]:
     """Return the states with new URNs in their references.
 
-    The old half of a replaced provider keeps its URN, and so do references with its id.
+    A replaced provider that is pending deletion keeps its URN, and so do references with its ID.
     """
-    standing = {f"{state.urn}::{state.id}" for state in states if is_provider_type(state.type)}
+    provider_references = {f"{state.urn}::{state.id}" for state in states if is_provider_type(state.type)}
     for state in states:
-        yield _referring(state, names, standing) if names.keys() & state.needs() else state
+        yield _rename_references(state, names, provider_references) if names.keys() & state.needs() else state
 
 
-def _referring(state: ResourceState, names: Mapping[str, str], standing: Set[str]) -> ResourceState:
+def _rename_references(
+    state: ResourceState, names: Mapping[str, str], provider_references: Set[str]
+) -> ResourceState:
     urn, separator, id_ = state.provider.rpartition("::")
-    provider = state.provider if state.provider in standing else f"{names.get(urn, urn)}{separator}{id_}"
+    provider = (
+        state.provider if state.provider in provider_references else f"{names.get(urn, urn)}{separator}{id_}"
+    )
     return altered(
         state,
         parent=names.get(state.parent, state.parent),

@@ -19,21 +19,21 @@ from pulumi.runtime.settings import SETTINGS
 from engine.deployment.worker_threads import Executor
 from engine.errors import EngineError
 
-Answer = TypeVar("Answer", bound=Message)
+Response = TypeVar("Response", bound=Message)
 
 _TARGET: Final = "in-process"
 """Address of the callbacks for the SDK. Nothing connects to it."""
 
 
 class CallbackFailed(EngineError):
-    """A callback raised an exception. The message has the exception and its place in the code."""
+    """A callback raised an exception. The message has the exception and its source location."""
 
 
 class Callbacks:
     """The callbacks of one program. Thread-safe, but the program's own thread must not call them."""
 
     def __init__(self) -> None:
-        self._register: _Register | None = None
+        self._registry: _CallbackRegistry | None = None
         self._threads: Executor | None = None
 
     def open_runs(self, monitor: object, loop: asyncio.AbstractEventLoop, threads: Executor) -> None:
@@ -41,9 +41,9 @@ class Callbacks:
 
         `threads` serve the program's requests.
         """
-        self._register = _Register(monitor, loop)
+        self._registry = _CallbackRegistry(monitor, loop)
         self._threads = threads
-        SETTINGS.callbacks = self._register
+        SETTINGS.callbacks = self._registry
 
     def close(self) -> None:
         """Uninstall the SDK's registry. Must run in the program's context, after the program."""
@@ -54,25 +54,25 @@ class Callbacks:
     @property
     def used(self) -> bool:
         """Whether the program registered any callbacks."""
-        return self._register is not None and bool(self._register.functions)
+        return self._registry is not None and bool(self._registry.functions)
 
-    def call(self, token: str, request: Message, answer: type[Answer]) -> Answer:
+    def call(self, token: str, request: Message, answer: type[Response]) -> Response:
         """Call a callback and wait for its response. Raises CallbackFailed if it raises."""
-        register, threads = self._register, self._threads
-        if register is None or threads is None or token not in register.functions:
+        registry, threads = self._registry, self._threads
+        if registry is None or threads is None or token not in registry.functions:
             raise EngineError(f"the program has not registered a callback with the token {token!r}")
         try:
             # The callback may send requests itself, such as an invoke.
             with threads.blocking():
-                result = register.start(token, request.SerializeToString()).result()
+                result = registry.start(token, request.SerializeToString()).result()
         # The callback is user code and may raise anything.
         except Exception as error:
-            raise CallbackFailed(_described(error)) from error
+            raise CallbackFailed(_describe_error(error)) from error
         assert isinstance(result, answer)
         return result
 
 
-class _Register(sdk_callbacks._CallbackServicer):
+class _CallbackRegistry(sdk_callbacks._CallbackServicer):
     """The SDK's registry of callbacks, without the server."""
 
     def __init__(self, monitor: Any, loop: asyncio.AbstractEventLoop) -> None:
@@ -102,8 +102,8 @@ class _Functions(dict[str, Callable[[bytes], Any]]):
         super().__setitem__(token, function)
 
 
-def _described(error: BaseException) -> str:
-    """Return the exception, and the innermost place of the callback's code in its traceback."""
+def _describe_error(error: BaseException) -> str:
+    """Return the exception and the innermost source location of the callback in its traceback."""
     text = f"{type(error).__name__}: {error}"
     frames = traceback.extract_tb(error.__traceback__)
     callers = [index for index, frame in enumerate(frames) if frame.filename == sdk_callbacks.__file__]

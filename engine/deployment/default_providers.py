@@ -16,12 +16,12 @@ from engine.values.model import Secret
 BUILTIN: Final = "pulumi"
 """The engine's own package."""
 
-_DISABLED: Final = "pulumi:disable-default-providers"
-_OWN_KEYS: Final = frozenset({_DISABLED, "pulumi:tags", "pulumi:template"})
-"""Keys of Pulumi's own that are served, or mean nothing for resources."""
+_DISABLE_DEFAULTS_KEY: Final = "pulumi:disable-default-providers"
+_SUPPORTED_PULUMI_KEYS: Final = frozenset({_DISABLE_DEFAULTS_KEY, "pulumi:tags", "pulumi:template"})
+"""Keys in the `pulumi:` namespace that are supported or have no effect on resources."""
 _NUMBER: Final = r"(0|[1-9][0-9]*)"
-_WORDS: Final = r"([0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)"
-_VERSION: Final = re.compile(rf"{_NUMBER}\.{_NUMBER}\.{_NUMBER}(?:-{_WORDS})?(?:\+{_WORDS})?")
+_IDENTIFIERS: Final = r"([0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)"
+_VERSION: Final = re.compile(rf"{_NUMBER}\.{_NUMBER}\.{_NUMBER}(?:-{_IDENTIFIERS})?(?:\+{_IDENTIFIERS})?")
 
 
 class Package(NamedTuple):
@@ -50,7 +50,7 @@ class Packages:
         self._lock = threading.Lock()
 
     def register(self, package: Package) -> str:
-        """Return the package's reference. It is always the same."""
+        """Return the package's reference. The same package always gets the same reference."""
         with self._lock:
             for reference, known in self._known.items():
                 if known == package:
@@ -68,10 +68,10 @@ class Packages:
         return self._known[reference]
 
 
-def refuse_unserved(config: Mapping[str, str]) -> None:
-    """Raise Unsupported for keys of Pulumi's own that an update would have to follow."""
+def reject_unsupported_keys(config: Mapping[str, str]) -> None:
+    """Raise Unsupported for `pulumi:` keys that would affect an update but are not implemented."""
     for key in sorted(config):
-        if key.startswith(f"{BUILTIN}:") and key not in _OWN_KEYS:
+        if key.startswith(f"{BUILTIN}:") and key not in _SUPPORTED_PULUMI_KEYS:
             remedy = (
                 "set resource names explicitly in the program" if key == "pulumi:autonaming" else "remove it"
             )
@@ -93,12 +93,12 @@ def default_provider(package: Package, config: Mapping[str, str], secret_keys: C
     return with_plugin(goal, package)
 
 
-def denied(package: str, config: Mapping[str, str]) -> bool:
+def is_default_provider_disabled(package: str, config: Mapping[str, str]) -> bool:
     """Return whether the stack's configuration disables default providers of the package.
 
     Raises EngineError if the setting is not a list of strings.
     """
-    text = config.get(_DISABLED, "")
+    text = config.get(_DISABLE_DEFAULTS_KEY, "")
     if package == BUILTIN or not text:
         return False
     try:
@@ -107,7 +107,7 @@ def denied(package: str, config: Mapping[str, str]) -> bool:
         names = None
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise EngineError(
-            f"the configuration {_DISABLED} is {text!r}: expected a JSON list of package names, or '[\"*\"]'"
+            f"the configuration {_DISABLE_DEFAULTS_KEY} is {text!r}: expected a JSON list of package names, or '[\"*\"]'"
         )
     return not {"*", package}.isdisjoint(name.strip() for name in names)
 

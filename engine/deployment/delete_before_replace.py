@@ -13,11 +13,11 @@ from engine.reporting.events import Op
 from engine.state.snapshot import ResourceState
 
 
-class DeleteFirst:
+class DeleteBeforeReplace:
     """Deletes a resource and its dependents before a replacement creates it again.
 
-    Thread-safe: a dependent that the program has registered already stays. Any other one is deleted, and its
-    registration waits for that (`await_deletion`).
+    Thread-safe. A dependent that the program has already registered is kept. Any other dependent is deleted,
+    and its registration waits for the deletion (`await_deletion`).
     """
 
     def __init__(self, run: Run, steps: Steps) -> None:
@@ -25,49 +25,53 @@ class DeleteFirst:
         """URNs of the deleted resources, which are created again when the program registers them."""
         self._run = run
         self._steps = steps
-        self._deciding = threading.Lock()
-        self._going: dict[str, threading.Event] = {}  # by URN: set when the deletion is over
+        self._selection_lock = threading.Lock()
+        self._deletion_done: dict[str, threading.Event] = {}  # by URN: set when the deletion has finished
 
-    def carry_out(self, root: Entry, registered: Collection[str]) -> None:
+    def delete_with_dependents(self, root: Entry, registered: Collection[str]) -> None:
         """Delete the resource and the dependents that must be replaced too.
 
         They are recorded as pending replacements. `registered` has the URNs that the program has registered
         so far. These cannot depend on the root any more.
         """
-        over = threading.Event()
+        done = threading.Event()
         try:
-            selected, others = self._select_dependents(root, registered, over)
-            for other in others:
-                other.wait()
+            selected, other_deletions = self._select_dependents(root, registered, done)
+            for other_deletion in other_deletions:
+                other_deletion.wait()
             deleted = {root.state.urn, *(entry.state.urn for entry in selected)}
             self.deleted |= deleted
             for entry in reversed(selected):
                 self._delete(entry, deleted)
             self._delete(root, deleted - {root.state.deleted_with})
         finally:
-            over.set()
+            done.set()
 
     def await_deletion(self, urn: str) -> None:
         """Wait until a resource that is registered now is no longer being deleted."""
-        going = self._going.get(urn)
-        if going is not None:
-            going.wait()
+        done = self._deletion_done.get(urn)
+        if done is not None:
+            done.wait()
 
     def _select_dependents(
-        self, root: Entry, registered: Collection[str], over: threading.Event
+        self, root: Entry, registered: Collection[str], done: threading.Event
     ) -> tuple[list[Entry], list[threading.Event]]:
         """Return the dependents to delete, and events to wait for those that other replacements delete."""
-        with self._deciding:
-            found = list(self._dependents(root, registered))
-            for entry in found:
+        with self._selection_lock:
+            dependents = list(self._dependents(root, registered))
+            for entry in dependents:
                 if entry.state.protect:
                     raise _protected_dependent(entry.state.urn, root.state.urn)
-            others = [event for entry in found if (event := self._going.get(entry.state.urn)) is not None]
-            mine = [entry for entry in found if entry.state.urn not in self._going]
-            self._going.update(dict.fromkeys((entry.state.urn for entry in mine), over))
+            other_deletions = [
+                event
+                for entry in dependents
+                if (event := self._deletion_done.get(entry.state.urn)) is not None
+            ]
+            unclaimed = [entry for entry in dependents if entry.state.urn not in self._deletion_done]
+            self._deletion_done.update(dict.fromkeys((entry.state.urn for entry in unclaimed), done))
             # Checked again, because the program may have registered some while the providers compared. From
             # now on the registrations wait.
-            return [entry for entry in mine if entry.state.urn not in registered], others
+            return [entry for entry in unclaimed if entry.state.urn not in registered], other_deletions
 
     def _delete(self, entry: Entry, deleted: Collection[str]) -> None:
         self._steps.delete(entry, Op.DELETE_REPLACED, call=needs_call(entry.state, deleted), keep=True)
@@ -107,7 +111,7 @@ class DeleteFirst:
             news=news,
             ignore_changes=state.ignore_changes,
         )
-        diff = plan.settled(diff, state.inputs, news)
+        diff = plan.with_fallback_diff(diff, state.inputs, news)
         return bool(plan.with_replacements(diff, state.replace_on_changes, init_errors=False).replaces)
 
 

@@ -12,7 +12,7 @@ from engine.deployment.operation_context import Run, Stopped
 from engine.deployment.steps import Steps
 from engine.deployment.targets import Targets, dependents
 from engine.deployment.worker_threads import Executor, Workers
-from engine.parallel_calls import MOST_WAITS, in_room
+from engine.parallel_calls import MAX_WAITING_DELETIONS, using_slot_releaser
 from engine.reporting.events import Op
 from engine.state.snapshot import ResourceState
 
@@ -40,11 +40,11 @@ def op_for(state: ResourceState) -> Op:
     return Op.DISCARD if state.external else Op.DELETE
 
 
-class Order:
-    """The order of some deletions: a resource is free when none of the others needs it any more.
+class DeletionOrder:
+    """Orders deletions: a resource is ready when none of the remaining resources depends on it.
 
-    `states` are in file order. Only earlier entries count as needed, so that entries with equal URNs cause no
-    cycle.
+    `states` are in file order. Only earlier entries count as dependencies, so that entries with equal URNs
+    cause no cycle.
     """
 
     def __init__(self, states: Sequence[ResourceState]) -> None:
@@ -59,11 +59,11 @@ class Order:
             positions.setdefault(state.urn, []).append(index)
 
     def first(self) -> list[int]:
-        """Return the indices of the resources that are free from the beginning."""
+        """Return the indices of the resources that are ready at the start."""
         return [index for index, dependents in enumerate(self._dependents) if not dependents]
 
     def after(self, index: int) -> list[int]:
-        """Return the indices of those that are free now that this deletion is over."""
+        """Return the indices of the resources that become ready when this deletion finishes."""
         for needed in self._needed[index]:
             self._dependents[needed] -= 1
         return [needed for needed in self._needed[index] if not self._dependents[needed]]
@@ -77,89 +77,88 @@ class Deletions:
         self._steps = steps
         self._workers = workers
         self._targets = targets
-        self._kept: set[str] = set()
-        self._waits = threading.BoundedSemaphore(MOST_WAITS)
+        self._retained_urns: set[str] = set()
+        self._wait_slots = threading.BoundedSemaphore(MAX_WAITING_DELETIONS)
 
-    def carry_out(self, claimed: Collection[str] = (), lost: Collection[str] = ()) -> None:
-        """Delete each resource as soon as no other one needs it.
+    def delete_unregistered(self, claimed: Collection[str] = (), failed: Collection[str] = ()) -> None:
+        """Delete each resource as soon as no other resource depends on it.
 
-        `claimed` has the URNs that the program registered. `lost` has those of them that failed or were
-        skipped: their dependents stay too, because the program may have been unable to register them. Errors
-        are added to the run's diagnostics, and the resources that a failed one needs stay.
+        `claimed` has the URNs that the program registered. `failed` has those that failed or were skipped.
+        Their dependents are kept, because the program may have been unable to register them. Errors are added
+        to the run's diagnostics. If a deletion fails, the resource's dependencies are kept.
         """
-        entries = self._select(self._run.journal.entries(), claimed, lost)
-        going = [entry.state for entry in entries if not entry.state.protect]
-        everything = {state.urn for state in going}
-        # Deleting the old half of a replacement does not delete its dependents, because they belong to the
-        # new half.
-        alive = {state.urn for state in going if not state.delete}
+        entries = self._select(self._run.journal.entries(), claimed, failed)
+        to_delete = [entry.state for entry in entries if not entry.state.protect]
+        deleted_urns = {state.urn for state in to_delete}
+        # Deleting a replaced resource does not delete its dependents, because they belong to its replacement.
+        deleted_live_urns = {state.urn for state in to_delete if not state.delete}
 
         def delete(entry: Entry) -> None:
-            self._delete(entry, everything if entry.state.delete else alive)
+            self._delete(entry, deleted_urns if entry.state.delete else deleted_live_urns)
 
-        self._in_order(entries, delete)
+        self._delete_in_order(entries, delete)
 
-    def _in_order(self, entries: Sequence[Entry], delete: Callable[[Entry], None]) -> None:
-        """Call `delete` for each entry, at the same time where none needs the other, until the run stops."""
-        order = Order([entry.state for entry in entries])
-        free, running = order.first(), 0
-        over = queue.SimpleQueue[tuple[int, Future[None]]]()
+    def _delete_in_order(self, entries: Sequence[Entry], delete: Callable[[Entry], None]) -> None:
+        """Call `delete` for each entry until the run stops. Independent entries run concurrently."""
+        order = DeletionOrder([entry.state for entry in entries])
+        ready, running = order.first(), 0
+        finished = queue.SimpleQueue[tuple[int, Future[None]]]()
         with self._workers.executor(self._run.parallel) as pool:
-            room = functools.partial(self._room, pool)
+            release_slot = functools.partial(self._release_slot, pool)
 
             def work(entry: Entry) -> None:
-                with in_room(room):
+                with using_slot_releaser(release_slot):
                     delete(entry)
 
             while True:
                 if self._run.stopped:
-                    free = []
-                if len(free) == 1 and not running:  # spares a small update the threads
-                    (index,) = free
+                    ready = []
+                if len(ready) == 1 and not running:  # avoids threads in a small update
+                    (index,) = ready
                     delete(entries[index])
-                    free = order.after(index)
+                    ready = order.after(index)
                     continue
-                for index in free:
+                for index in ready:
                     future = pool.submit(work, entries[index])
-                    future.add_done_callback(functools.partial(_put, over, index))
-                running += len(free)
+                    future.add_done_callback(functools.partial(_put_result, finished, index))
+                running += len(ready)
                 if not running:
                     return
-                index, future = over.get()
+                index, future = finished.get()
                 running -= 1
                 future.result()
-                free = order.after(index)
+                ready = order.after(index)
 
     @contextlib.contextmanager
-    def _room(self, pool: Executor) -> Iterator[None]:
-        """Let another deletion begin while one waits, unless the user wants them one after the other."""
-        if self._run.parallel == 1 or not self._waits.acquire(blocking=False):
+    def _release_slot(self, pool: Executor) -> Iterator[None]:
+        """Let another deletion start while this one waits, unless parallelism is 1."""
+        if self._run.parallel == 1 or not self._wait_slots.acquire(blocking=False):
             yield
             return
         try:
-            with pool.blocking(), self._run.making_room():
+            with pool.blocking(), self._run.release_call_slot():
                 yield
         finally:
-            self._waits.release()
+            self._wait_slots.release()
 
     def _select(
-        self, entries: Sequence[Entry], claimed: Collection[str], lost: Collection[str]
+        self, entries: Sequence[Entry], claimed: Collection[str], failed: Collection[str]
     ) -> list[Entry]:
         """Return the entries to delete. Resources that the others need are kept."""
         selected = [entry for entry in entries if entry.state.delete or entry.state.urn not in claimed]
-        if lost:
-            missed = dependents([entry.state for entry in entries], set(lost))
-            selected = [entry for entry in selected if entry.state.delete or entry.state.urn not in missed]
+        if failed:
+            skipped = dependents([entry.state for entry in entries], set(failed))
+            selected = [entry for entry in selected if entry.state.delete or entry.state.urn not in skipped]
         if self._targets.limited:
             allowed = self._targets.deletable([entry.state for entry in entries])
             selected = [entry for entry in selected if entry.state.urn in allowed]
-            self._refuse_untargeted(selected)
+            self._reject_untargeted(selected)
         if len(selected) < len(entries):
             for entry in set(entries) - set(selected):
-                self._keep(entry.state)
+                self._retain_dependencies(entry.state)
         return selected
 
-    def _refuse_untargeted(self, selected: Sequence[Entry]) -> None:
+    def _reject_untargeted(self, selected: Sequence[Entry]) -> None:
         for urn in dict.fromkeys(entry.state.urn for entry in selected):
             if self._targets.is_untargeted(urn):
                 text = (
@@ -170,8 +169,8 @@ class Deletions:
 
     def _delete(self, entry: Entry, deleted: Collection[str]) -> None:
         state = entry.state
-        if state.urn in self._kept:
-            self._keep(state)  # a kept resource needs it
+        if state.urn in self._retained_urns:
+            self._retain_dependencies(state)  # a kept resource needs it
             if self._targets.limited:
                 text = "not deleted, because an untargeted resource depends on it"
                 self._run.fail(text, urn=state.urn, stop=False)
@@ -179,11 +178,13 @@ class Deletions:
         try:
             self._steps.delete(entry, op_for(state), call=needs_call(state, deleted))
         except Stopped:
-            self._keep(state)
+            self._retain_dependencies(state)
 
-    def _keep(self, state: ResourceState) -> None:
-        self._kept.update(state.needs())
+    def _retain_dependencies(self, state: ResourceState) -> None:
+        self._retained_urns.update(state.needs())
 
 
-def _put(over: "queue.SimpleQueue[tuple[int, Future[None]]]", index: int, future: Future[None]) -> None:
-    over.put((index, future))
+def _put_result(
+    finished: "queue.SimpleQueue[tuple[int, Future[None]]]", index: int, future: Future[None]
+) -> None:
+    finished.put((index, future))

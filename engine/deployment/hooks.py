@@ -111,7 +111,7 @@ class Hooks:
         except EngineError as error:
             self._fail(error, state.urn)
 
-    def retrying(self, subject: Subject, call: Callable[[], Result]) -> Result:
+    def call_with_retries(self, subject: Subject, call: Callable[[], Result]) -> Result:
         """Call a provider, and repeat the call while it fails and an error hook requests a retry.
 
         A resource that was partly created is not created again. If a hook fails, the call fails.
@@ -143,11 +143,11 @@ class Hooks:
                 f"maximum number of error hook retries ({MAX_RETRIES}) reached", severity="warning", urn=urn
             )
             return False
-        wanted = [self._asks_for_retry(name, subject, errors) for name in names]
-        if any(wanted):
+        retry_requests = [self._asks_for_retry(name, subject, errors) for name in names]
+        if any(retry_requests):
             text = f"retrying {subject.action} due to on-error hook request ({len(errors)}/{MAX_RETRIES})"
             self._run.events.diagnostic(text, severity="warning", urn=urn)
-        return any(wanted)
+        return any(retry_requests)
 
     def _asks_for_retry(self, name: str, subject: Subject, errors: list[str]) -> bool:
         if name not in self._hooks:  # the error of the call is more important
@@ -158,26 +158,26 @@ class Hooks:
             **_arguments(subject), failed_operation=subject.action, errors=errors
         )
         try:
-            answer = self._callbacks.call(self._hooks[name].token, request, resource_pb2.ErrorHookResponse)
+            response = self._callbacks.call(self._hooks[name].token, request, resource_pb2.ErrorHookResponse)
         except CallbackFailed as error:
             raise ProviderError(f"error hook {name!r} failed: {error}") from error
-        if answer.error:
-            raise ProviderError(f"error hook {name!r} failed: {answer.error}")
-        return bool(answer.retry)
+        if response.error:
+            raise ProviderError(f"error hook {name!r} failed: {response.error}")
+        return bool(response.retry)
 
     def _call(self, when: str, names: list[str], subject: Subject) -> None:
         for name in names:
             hook = self._find(name)
             if self._run.preview and not hook.on_dry_run:
                 continue
-            problem = self._problem(hook, subject, after=when == "after")
+            problem = self._run_hook(hook, subject, after=when == "after")
             if problem and not hook.ignore_errors:
                 raise EngineError(f"{problem} ({when} hook {name!r})")
             if problem:
                 text = f"{when} {subject.action} hook {name!r} failed: {problem}"
                 self._run.events.diagnostic(text, severity="warning", urn=subject.state.urn)
 
-    def _problem(self, hook: _Hook, subject: Subject, *, after: bool) -> str:
+    def _run_hook(self, hook: _Hook, subject: Subject, *, after: bool) -> str:
         request = resource_pb2.ResourceHookRequest(**_arguments(subject))
         if after and subject.new is not None:
             request.new_outputs.CopyFrom(wire.to_struct(subject.new.outputs))
@@ -214,16 +214,16 @@ def _arguments(subject: Subject) -> dict[str, Any]:
     """Return the fields about the resource that all hook requests have."""
     old, new, state = subject.old, subject.new, subject.state
     name = parse(state.urn).name
-    found: dict[str, Any] = {"urn": state.urn, "id": state.id, "name": name, "type": state.type}
+    fields: dict[str, Any] = {"urn": state.urn, "id": state.id, "name": name, "type": state.type}
     if new is not None:
-        found |= {"new_inputs": wire.to_struct(new.inputs), "new_options": _options(new)}
+        fields |= {"new_inputs": wire.to_struct(new.inputs), "new_options": _options(new)}
     if old is not None:
-        found |= {
+        fields |= {
             "old_inputs": wire.to_struct(old.inputs),
             "old_outputs": wire.to_struct(old.outputs),
             "old_options": _options(old),
         }
-    return found
+    return fields
 
 
 def _options(state: ResourceState) -> resource_pb2.ResourceOptions:

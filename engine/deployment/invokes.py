@@ -45,7 +45,7 @@ class Invokes:
         is not known yet.
         """
         self._run.check()
-        goal = self._transforms.applied_to_invoke(goal)
+        goal = self._transforms.apply_to_invoke(goal)
         if contains_unknown(goal.args) or self._registrar.awaits_creation(depends_on):
             return _UNKNOWN
         provider = self._providers.get(self._registrar.provider_reference(goal.resource))
@@ -53,8 +53,8 @@ class Invokes:
             return _UNKNOWN
         try:
             return InvokeResult(result=self._run.call(provider.invoke, goal.token, goal.args))
-        except InvokeRefused as refusal:
-            return InvokeResult(failures=refusal.failures)
+        except InvokeRefused as rejection:
+            return InvokeResult(failures=rejection.failures)
 
     def exists(self, goal: Goal, id_: str) -> bool | None:
         """Return whether a resource with this id exists; None if a preview cannot know. Records nothing.
@@ -67,5 +67,5 @@ class Invokes:
             return None
         stack = self._run.stack
         urn = urns.make(stack.name, stack.project, goal.parent, goal.type, goal.name)
-        found = self._run.call(provider.read, urn=urn, id=id_, inputs=goal.inputs, outputs={})
-        return found.id is not None
+        result = self._run.call(provider.read, urn=urn, id=id_, inputs=goal.inputs, outputs={})
+        return result.id is not None

@@ -1,16 +1,17 @@
-"""The state of a running operation, and its writes to the storage.
+"""The state of a running operation, and its writes to storage.
 
-A checkpoint during a run has the states finished in this run, in order of completion, and then the remaining
-states of the old checkpoint in their old order. A resource thus always comes after the ones it needs.
+A checkpoint written during a run has the states finished in this run, in order of completion, followed by the
+remaining states of the old checkpoint in their old order. A resource therefore always comes after its
+dependencies.
 
 Crash safety needs only one write: the one before a provider call, which records the call as pending. Calls
-that begin during a write share the next one (group commit). Changes made while other calls take long are
-flushed after a while, because users may already rely on them.
+that begin during a write share the next one (group commit). Changes made while other calls are slow are
+flushed after a delay, because users may already rely on them.
 
-The write before a call syncs the new content but not the file's new name. The next write syncs that, or the
-flush a second later. This saves a wait before each call. If the machine loses power in between, a resource
-may exist without its pending operation, and the next update reports that it exists already. A killed process
-loses nothing.
+The write before a call syncs the new content but not the file's new name. The next write syncs the name, or
+the flush a second later. This saves a wait before each call. If the machine loses power in between, a
+resource may exist without its pending operation, and the next update reports that it already exists. A killed
+process loses nothing.
 """
 
 import contextlib
@@ -19,17 +20,17 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final, Protocol
 
-from engine.deployment.aliases import renamed
+from engine.deployment.aliases import with_renamed_references
 from engine.errors import CheckpointRefused, EngineError
 from engine.state import integrity
 from engine.state.snapshot import PendingOperation, ResourceState, Snapshot, altered
 from engine.values.model import same
 
 FLUSH_SECONDS: Final = 1.0
-"""Seconds that finished steps may be recorded in memory only while no other call begins."""
+"""Maximum seconds that finished steps stay only in memory when no other call begins."""
 
-_SETTLED: Final = frozenset({"updating", "deleting"})
-"""Pending operations whose outcome a provider can find out."""
+_RESOLVABLE_KINDS: Final = frozenset({"updating", "deleting"})
+"""Kinds of pending operations whose outcome a provider can determine."""
 
 
 class Save(Protocol):
@@ -40,13 +41,13 @@ class Save(Protocol):
 
 
 class Closed(EngineError):
-    """The operation was abandoned. Nothing is written any more, and no call may begin."""
+    """The operation was abandoned. Nothing more is written, and no call may begin."""
 
 
 class Entry:
     """A resource of the old checkpoint. The run may change its state or mark it as gone.
 
-    `carried` means that the state is written unchanged among the new ones.
+    `carried` means that the state is carried forward: it is written unchanged among the new states.
     """
 
     __slots__ = ("carried", "gone", "state")
@@ -68,18 +69,18 @@ class Journal:
         self._extra = snapshot.extra
         self._base = [Entry(state) for state in snapshot.resources]
         self._live = {entry.state.urn: entry for entry in self._base if not entry.state.delete}
-        self._done: dict[str, ResourceState] = {}
+        self._finished: dict[str, ResourceState] = {}
         self._renamed: dict[str, str] = {}
         # Only `creating` is kept, because such a resource may exist although its id is unknown.
-        self._carried = tuple(op for op in snapshot.pending if op.kind == "creating")
-        self._unsettled = {op.resource.urn: op for op in snapshot.pending if op.kind in _SETTLED}
+        self._pending_creates = tuple(op for op in snapshot.pending if op.kind == "creating")
+        self._unresolved = {op.resource.urn: op for op in snapshot.pending if op.kind in _RESOLVABLE_KINDS}
         self._pending: dict[int, PendingOperation] = {}
-        self._tokens = 0
+        self._last_token = 0
         self._lock = threading.Condition()
-        self._written = 0
-        self._forced = 0  # the last revision that survives a crash of the machine
+        self._written_revision = 0
+        self._synced_revision = 0  # the last revision that survives a crash of the machine
         # Other pending operations are dropped.
-        self._revision = len(snapshot.pending) - len(self._carried) - len(self._unsettled)
+        self._revision = len(snapshot.pending) - len(self._pending_creates) - len(self._unresolved)
         self._writing = False
         self._closed = False
 
@@ -90,24 +91,24 @@ class Journal:
 
     def new(self, urn: str) -> ResourceState | None:
         """Return the state that this run recorded for a URN."""
-        return self._done.get(urn)
+        return self._finished.get(urn)
 
     def awaits_creation(self, urns: Collection[str]) -> bool:
         """Return whether one of the resources, or a descendant of one, has no id yet."""
         if not urns:
             return False
-        wanted = set(urns)
-        for urn, state in list(self._done.items()):  # parents come before their children
-            if urn in wanted or state.parent in wanted:
+        watched_urns = set(urns)
+        for urn, state in list(self._finished.items()):  # parents come before their children
+            if urn in watched_urns or state.parent in watched_urns:
                 if state.custom and not state.id:
                     return True
                 if not state.custom:
-                    wanted.add(urn)
+                    watched_urns.add(urn)
         return False
 
     def provider(self, urn: str, id_: str) -> ResourceState | None:
         """Return the state of a provider by URN and id, from this run or from the old checkpoint."""
-        states = (*self._done.values(), *(entry.state for entry in self._base))
+        states = (*self._finished.values(), *(entry.state for entry in self._base))
         return next((state for state in states if state.urn == urn and state.id == id_), None)
 
     def entries(self) -> list[Entry]:
@@ -117,8 +118,8 @@ class Journal:
     def begin(self, kind: str, state: ResourceState) -> int:
         """Record a provider call as pending, durably, and return its token."""
         with self._lock:
-            self._tokens += 1
-            token = self._tokens
+            self._last_token += 1
+            token = self._last_token
             self._pending[token] = PendingOperation(state, kind)
             self._revision += 1
         try:
@@ -146,11 +147,11 @@ class Journal:
                 old.gone = True
             if old is None or old.state is not state:
                 self._revision += 1
-            self._done[state.urn] = state
-            self._end(token)
+            self._finished[state.urn] = state
+            self._end_call(token)
 
-    def carry(self, urns: Iterable[str]) -> None:
-        """Move old entries, and the ones they need, before the states that are recorded next.
+    def carry_forward(self, urns: Iterable[str]) -> None:
+        """Move old entries and their dependencies before the states that are recorded next.
 
         They are kept unchanged, without a step.
         """
@@ -159,9 +160,9 @@ class Journal:
                 self._carry(urn)
 
     def supersede(self, state: ResourceState, old: Entry, *, token: int | None = None) -> None:
-        """Add the new half of a replacement.
+        """Record the replacement of an old entry.
 
-        The old half waits for its deletion, unless it was deleted before.
+        The old resource is marked for deletion, unless it was already deleted.
         """
         with self._lock:
             self._take_position(old, state)
@@ -170,9 +171,9 @@ class Journal:
                 self._rename(old.state.urn, state.urn)  # later resources still refer to it
             else:
                 old.state = altered(old.state, delete=True)
-            self._done[state.urn] = state
+            self._finished[state.urn] = state
             self._revision += 1
-            self._end(token)
+            self._end_call(token)
 
     def mark(self, entry: Entry, *, token: int | None = None, **changes: Any) -> None:
         """Change fields of an old entry."""
@@ -180,7 +181,7 @@ class Journal:
             self._undo_carry(entry)
             entry.state = altered(entry.state, **changes)
             self._revision += 1
-            self._end(token)
+            self._end_call(token)
 
     def remove(self, entry: Entry, *, token: int | None = None) -> None:
         """Remove an old entry, because the resource does not exist or is not managed any more."""
@@ -188,26 +189,26 @@ class Journal:
             self._undo_carry(entry)
             entry.gone = True
             self._revision += 1
-            self._end(token)
+            self._end_call(token)
 
     def amend(self, urn: str, **changes: Any) -> ResourceState:
         """Change fields of a state that this run recorded, and return it."""
         with self._lock:
-            state = self._done[urn]
+            state = self._finished[urn]
             if any(not same(getattr(state, name), value) for name, value in changes.items()):
-                self._done[urn] = state = altered(state, **changes)
+                self._finished[urn] = state = altered(state, **changes)
                 self._revision += 1
             return state
 
     def rename(self, old: str, new: str) -> None:
-        """Replace one URN by another in all references from now on."""
+        """Replace one URN with another in all references from now on."""
         with self._lock:
             self._rename(old, new)
 
     def change_remaining(self, change: Callable[[ResourceState], ResourceState]) -> None:
         """Apply a function to every remaining old entry.
 
-        States that it returns as they are count as unchanged.
+        An entry counts as unchanged if the function returns the same object.
         """
         with self._lock:
             for entry in self.entries():
@@ -227,25 +228,25 @@ class Journal:
             snapshot = self.snapshot()
             self._base = [Entry(state) for state in snapshot.resources]
             self._live = {entry.state.urn: entry for entry in self._base if not entry.state.delete}
-            self._done.clear()
+            self._finished.clear()
             self._renamed.clear()
 
-    def forget_pending_creates(self) -> None:
+    def clear_pending_creates(self) -> None:
         """Drop the pending creations of earlier runs."""
         with self._lock:
-            self._revision += bool(self._carried)
-            self._carried = ()
+            self._revision += bool(self._pending_creates)
+            self._pending_creates = ()
 
-    def settle_create(self, operation: PendingOperation) -> None:
+    def resolve_create(self, operation: PendingOperation) -> None:
         """Drop a pending creation of an earlier run, whose outcome is now known."""
         with self._lock:
-            self._carried = tuple(op for op in self._carried if op is not operation)
+            self._pending_creates = tuple(op for op in self._pending_creates if op is not operation)
             self._revision += 1
 
     def adopt(self, operation: PendingOperation, state: ResourceState) -> None:
-        """Replace a pending creation of an earlier run by the resource that it made, as an old entry.
+        """Replace a pending creation of an earlier run with the resource that it created.
 
-        A live entry with the same URN becomes the old half of a replacement.
+        The resource is added as an old entry. A live entry with the same URN is marked as replaced.
         """
         with self._lock:
             replaced, entry = self.old(state.urn), Entry(state)
@@ -261,33 +262,33 @@ class Journal:
                     replaced.state = altered(replaced.state, delete=True)
             self._base.insert(position, entry)
             self._live[state.urn] = entry
-            self.settle_create(operation)
+            self.resolve_create(operation)
 
-    def settle(self, urn: str) -> None:
+    def resolve_interrupted(self, urn: str) -> None:
         """Drop the interrupted operation of a resource, whose outcome is now known."""
         with self._lock:
-            self._revision += self._unsettled.pop(urn, None) is not None
+            self._revision += self._unresolved.pop(urn, None) is not None
 
     @property
     def interrupted(self) -> tuple[str, ...]:
         """URNs of recorded resources whose update or deletion an earlier run did not finish.
 
-        They stay recorded as pending until they are settled.
+        They stay recorded as pending until their outcome is known.
         """
         return tuple(op.resource.urn for op in self._interrupted())
 
     @property
     def pending_creates(self) -> tuple[PendingOperation, ...]:
         """Creations that earlier runs did not finish."""
-        return self._carried
+        return self._pending_creates
 
     @property
     def deployed(self) -> bool:
         """Whether the state has resources or pending operations."""
-        return bool(self._done or self._carried or self._pending or self.entries())
+        return bool(self._finished or self._pending_creates or self._pending or self.entries())
 
     @property
-    def calling(self) -> bool:
+    def has_pending_calls(self) -> bool:
         """Whether a provider call is in progress."""
         return bool(self._pending)
 
@@ -299,8 +300,10 @@ class Journal:
     def commit(self, *, forced: bool = True) -> None:
         """Return when everything recorded so far is stored. Raises the errors of `save`, and Closed."""
         with self._lock:
-            wanted = self._revision if self._save is not None else 0
-            while (self._forced if forced else self._written) < wanted and not self._closed:
+            target_revision = self._revision if self._save is not None else 0
+            while (
+                self._synced_revision if forced else self._written_revision
+            ) < target_revision and not self._closed:
                 if self._writing:
                     self._lock.wait()
                 else:
@@ -309,9 +312,9 @@ class Journal:
                 raise Closed("the operation was abandoned")
 
     def flush(self) -> None:
-        """Write the changes so far, if there are any. The next `commit` raises errors."""
+        """Write the changes so far, if there are any. Errors are left for the next `commit` to raise."""
         with self._lock, contextlib.suppress(EngineError):
-            due = self._save is not None and self._forced < self._revision
+            due = self._save is not None and self._synced_revision < self._revision
             if due and not (self._closed or self._writing):
                 self._write()
 
@@ -323,28 +326,28 @@ class Journal:
         with self._lock:
             self._closed = True
             self._lock.wait_for(lambda: not self._writing)
-            if self._save is not None and self._forced < self._revision:
+            if self._save is not None and self._synced_revision < self._revision:
                 self._write()
 
     def snapshot(self) -> Snapshot:
-        """Return the present state."""
+        """Return the current state."""
         resources: Iterable[ResourceState] = (
-            *self._done.values(),
+            *self._finished.values(),
             *(entry.state for entry in self.entries()),
         )
         if self._renamed:
-            resources = renamed(tuple(resources), self._renamed)
+            resources = with_renamed_references(tuple(resources), self._renamed)
         return Snapshot(
             resources=tuple(resources),
-            pending=(*self._carried, *self._interrupted(), *self._pending.values()),
+            pending=(*self._pending_creates, *self._interrupted(), *self._pending.values()),
             extra=self._extra,
         )
 
     def _interrupted(self) -> Iterator[PendingOperation]:
-        return (op for urn, op in self._unsettled.items() if self.old(urn) is not None)
+        return (op for urn, op in self._unresolved.items() if self.old(urn) is not None)
 
     def _write(self, *, forced: bool = True) -> None:
-        """Write once, without holding the lock in between. The caller must hold it."""
+        """Write once. The caller must hold the lock, which is released during the write."""
         revision, snapshot, save = self._revision, self.snapshot(), self._save
         assert save is not None
         self._writing = True
@@ -355,34 +358,34 @@ class Journal:
             self._lock.acquire()
             self._writing = False
             self._lock.notify_all()
-        self._written = revision
+        self._written_revision = revision
         if forced:
-            self._forced = revision
+            self._synced_revision = revision
 
     def _carry(self, urn: str) -> None:
         entry = self.old(urn)
-        if entry is None or entry.carried or urn in self._done:
+        if entry is None or entry.carried or urn in self._finished:
             return
         entry.carried = True
         for needed in sorted(entry.state.needs()):
             self._carry(needed)
-        self._done[urn] = entry.state
+        self._finished[urn] = entry.state
         self._revision += 1
 
     def _undo_carry(self, entry: Entry) -> None:
-        """Undo `carry` for an entry."""
+        """Undo `carry_forward` for an entry."""
         if entry.carried:
             entry.carried = False
-            del self._done[entry.state.urn]
+            del self._finished[entry.state.urn]
 
     def _take_position(self, entry: Entry, state: ResourceState) -> None:
-        """Replace an entry by a new state. If it was carried, the state takes its position."""
+        """Replace an entry with a new state. If it was carried forward, the state takes its position."""
         if entry.state.urn == state.urn:
             entry.carried = False
         else:
             self._undo_carry(entry)
 
-    def _end(self, token: int | None) -> None:
+    def _end_call(self, token: int | None) -> None:
         if token is not None:
             del self._pending[token]
             self._revision += 1
@@ -394,10 +397,10 @@ class Journal:
 
 
 def _save_checked(snapshot: Snapshot, save: Save, *, forced: bool) -> None:
-    broken = integrity.problem(snapshot.resources)
-    if broken is None:
+    problem = integrity.problem(snapshot.resources)
+    if problem is None:
         save(snapshot, forced=forced)
         return
     # Losing the record of real resources would be worse than a state that needs repair.
-    save(dataclasses.replace(snapshot, integrity_error=broken), forced=True)
-    raise CheckpointRefused(f"the resulting state failed the integrity check: {broken}; it was saved anyway")
+    save(dataclasses.replace(snapshot, integrity_error=problem), forced=True)
+    raise CheckpointRefused(f"the resulting state failed the integrity check: {problem}; it was saved anyway")

@@ -4,16 +4,16 @@ import os
 from collections.abc import Collection, Mapping
 
 from engine.deployment import resource_diff as plan
-from engine.deployment.delete_before_replace import DeleteFirst
+from engine.deployment.delete_before_replace import DeleteBeforeReplace
 from engine.deployment.journal import Entry
 from engine.deployment.operation_context import Run, Stopped
-from engine.deployment.provider_instances import own_config
+from engine.deployment.provider_instances import provider_config
 from engine.deployment.resource_options import Goal
 from engine.deployment.steps import NO_DIFF, Steps
 from engine.deployment.targets import Targets
 from engine.errors import EngineError
 from engine.provider import CheckFailure, DiffResult, Properties, Provider
-from engine.reporting.masking import hidden_in, masked
+from engine.reporting.masking import masked, secret_strings
 from engine.state import urns
 from engine.state.snapshot import ResourceState, altered
 from engine.values import paths
@@ -38,7 +38,7 @@ class Lifecycle:
         aliased: Mapping[str, str],
         registered: Collection[str],
     ) -> None:
-        self.delete_first = DeleteFirst(run, steps)
+        self.delete_first = DeleteBeforeReplace(run, steps)
         self._run = run
         self._journal = run.journal
         self._steps = steps
@@ -48,21 +48,21 @@ class Lifecycle:
         self._replaced: set[str] = set()
 
     def advance(self, goal: Goal, new: ResourceState, old: Entry | None) -> ResourceState:
-        """Do the steps from the old state to the new one, and return the recorded state.
+        """Run the steps from the old state to the new one, and return the recorded state.
 
         Raises Stopped or an error if a step fails.
         """
         provider = self._steps.provider_for(new)
-        if _imports(goal, old):
+        if _needs_import(goal, old):
             return self._import(goal, new, old)
         if old is None:
-            return self._steps.create(self._checked(new, {}, provider))
+            return self._steps.create(self._check_inputs(new, {}, provider))
         if old.state.custom != goal.custom:
-            return self._replace(goal, new, old, provider, _forced("provider"))
+            return self._replace(goal, new, old, provider, _forced_replacement("provider"))
         if old.state.external or old.state.pending_replacement:
             return self._replace(goal, new, old, provider, NO_DIFF)
         if self._targets.replaced.match(new.urn) or old.state.taint:
-            return self._replace(goal, new, old, provider, _forced("id"))
+            return self._replace(goal, new, old, provider, _forced_replacement("id"))
         return self._compare(goal, new, old, provider)
 
     def _import(self, goal: Goal, new: ResourceState, old: Entry | None) -> ResourceState:
@@ -82,11 +82,11 @@ class Lifecycle:
     ) -> ResourceState:
         """Update, replace or keep the resource. With `keep_same` an unchanged one keeps its record."""
         before = old.state
-        wanted = new
+        desired = new
         if goal.ignore_changes:
             news = paths.reset(new.inputs, before.inputs, goal.ignore_changes)
-            wanted = altered(new, inputs=news)
-        checked = self._checked(wanted, before.inputs, provider)
+            desired = altered(new, inputs=news)
+        checked = self._check_inputs(desired, before.inputs, provider)
         diff = plan.with_replacements(
             self._diff(goal, checked, before, provider),
             goal.replace_on_changes,
@@ -98,16 +98,16 @@ class Lifecycle:
             return self._steps.update(checked, old, diff)
         return before if keep_same else self._steps.same(checked, old)
 
-    def _checked(self, new: ResourceState, olds: Properties, provider: Provider | None) -> ResourceState:
+    def _check_inputs(self, new: ResourceState, olds: Properties, provider: Provider | None) -> ResourceState:
         if provider is None:
             return new
         result = self._run.call(
             provider.check, urn=new.urn, olds=olds, news=new.inputs, random_seed=os.urandom(_SEED_BYTES)
         )
         if result.failures:
-            secrets = set(hidden_in(new.inputs))
+            secrets = set(secret_strings(new.inputs))
             for failure in result.failures:
-                self._run.fail(masked(_check_failure(new, failure), secrets), urn=new.urn)
+                self._run.fail(masked(_check_failure_message(new, failure), secrets), urn=new.urn)
             raise Stopped
         return altered(new, inputs=result.inputs)
 
@@ -116,11 +116,11 @@ class Lifecycle:
     ) -> DiffResult:
         if not self._run.preview and contains_unknown(new.replacement_trigger):
             raise EngineError(f"the replacement trigger of {new.urn!r} contains unknown values")
-        forced = plan.forced_by(old, goal, self._replaced)
+        forced = plan.forced_replacement_reason(old, goal, self._replaced)
         if forced is None and provider is not None and self._provider_replaced(old, new, provider):
             forced = "provider"
         if forced is not None:
-            return _forced(forced)
+            return _forced_replacement(forced)
         if provider is None:
             return plan.input_diff(old.inputs, new.inputs)
         diff = self._run.call(
@@ -132,7 +132,7 @@ class Lifecycle:
             news=new.inputs,
             ignore_changes=goal.ignore_changes,
         )
-        return plan.settled(diff, old.inputs, new.inputs)
+        return plan.with_fallback_diff(diff, old.inputs, new.inputs)
 
     def _provider_replaced(self, old: ResourceState, new: ResourceState, provider: Provider) -> bool:
         """Return whether the new provider cannot manage the resources of the old one."""
@@ -147,22 +147,24 @@ class Lifecycle:
         new_config = self._journal.new(after.urn)
         if old_config is None or new_config is None:
             return True
-        diff = provider.diff_config(after.urn, own_config(old_config.inputs), own_config(new_config.inputs))
+        diff = provider.diff_config(
+            after.urn, provider_config(old_config.inputs), provider_config(new_config.inputs)
+        )
         return bool(diff.replaces)
 
     def _replace(
         self, goal: Goal, new: ResourceState, old: Entry, provider: Provider | None, diff: DiffResult
     ) -> ResourceState:
         before = old.state
-        self._refuse_replacement(goal, new, before, diff)
+        self._reject_invalid_replacement(goal, new, before, diff)
         self._replaced.add(new.urn)
         # The old resource's defaults do not apply to a new one.
-        new = self._checked(new, {}, provider)
+        new = self._check_inputs(new, {}, provider)
         delete_first = diff.delete_before_replace
         if goal.delete_before_replace is not None:
             delete_first = goal.delete_before_replace
         if delete_first and not before.pending_replacement and not before.external:
-            self.delete_first.carry_out(old, self._registered)
+            self.delete_first.delete_with_dependents(old, self._registered)
         if old.state.pending_replacement:
             self._steps.report_replacement(new, before, diff)
             return self._steps.create(new, old, diff)
@@ -170,10 +172,10 @@ class Lifecycle:
         self._steps.report_replacement(state, before, diff)
         return state
 
-    def _refuse_replacement(
+    def _reject_invalid_replacement(
         self, goal: Goal, new: ResourceState, before: ResourceState, diff: DiffResult
     ) -> None:
-        """Refuse to replace a protected or imported resource. A preview reports this and continues."""
+        """Reject the replacement of a protected or imported resource. A preview reports it and continues."""
         if before.protect and new.protect:
             text = (
                 f"unable to replace resource {new.urn!r} as it is protected. To unprotect it, remove the "
@@ -183,25 +185,25 @@ class Lifecycle:
                 raise EngineError(text)
             self._run.fail(text, urn=new.urn, stop=False)
         if goal.import_id and not before.external:
-            text = _replaced_import(before, new, diff)
+            text = _replaced_import_message(before, new, diff)
             if not self._run.preview:
                 raise EngineError(text)
             self._run.events.diagnostic(text, severity="warning", urn=new.urn)
 
 
-def _imports(goal: Goal, old: Entry | None) -> bool:
-    """Return whether the import_ option names another resource than the recorded one."""
+def _needs_import(goal: Goal, old: Entry | None) -> bool:
+    """Return whether the import_ option names a different resource from the recorded one."""
     if old is None or not goal.import_id:
         return bool(goal.import_id)
     recorded = old.state
     return goal.custom and (recorded.external or (recorded.import_id or recorded.id) != goal.import_id)
 
 
-def _forced(key: str) -> DiffResult:
+def _forced_replacement(key: str) -> DiffResult:
     return DiffResult(changes=True, replaces=(key,))
 
 
-def _replaced_import(old: ResourceState, new: ResourceState, diff: DiffResult) -> str:
+def _replaced_import_message(old: ResourceState, new: ResourceState, diff: DiffResult) -> str:
     changes = [f"{key}: {old.inputs.get(key)!r} => {new.inputs.get(key)!r}" for key in diff.replaces]
     return "\n".join(
         [
@@ -212,7 +214,7 @@ def _replaced_import(old: ResourceState, new: ResourceState, diff: DiffResult) -
     )
 
 
-def _check_failure(state: ResourceState, failure: CheckFailure) -> str:
+def _check_failure_message(state: ResourceState, failure: CheckFailure) -> str:
     name = urns.parse(state.urn).name
     text = f"{state.type} resource {name!r} has a problem: {failure.reason}"
     return f"{text}. Examine values at '{name}.{failure.property}'." if failure.property else text

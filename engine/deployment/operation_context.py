@@ -9,7 +9,7 @@ from typing import ParamSpec, TypeVar
 from engine.deployment.journal import Journal
 from engine.options import DEFAULTS, Options
 from engine.reporting.events import Events, EventSink
-from engine.reporting.masking import MASK, configured, masking
+from engine.reporting.masking import MASK, config_secret_strings, masking
 from state_storage.stack_names import StackRef
 
 Arguments = ParamSpec("Arguments")
@@ -75,7 +75,7 @@ class Run:
     ) -> None:
         """Add an error for the user. With `stop` no new step begins."""
         self._stopped = self._stopped or stop
-        message = self.events.clean(message)
+        message = self.events.mask_secrets(message)
         text = f"{urn}: {message}" if urn else message
         if text in self.diagnostics:
             return  # several requests can fail for one reason
@@ -121,8 +121,8 @@ class Run:
             return function(*args, **kwargs)
 
     @contextlib.contextmanager
-    def making_room(self) -> Iterator[None]:
-        """Let another provider call run while the present one waits."""
+    def release_call_slot(self) -> Iterator[None]:
+        """Let another provider call run while the current one waits."""
         self._limit.release()
         try:
             yield
@@ -156,7 +156,7 @@ class Request:
     @property
     def hidden(self) -> frozenset[str]:
         """Texts of the secret configuration, including those inside JSON values."""
-        return configured(self.secret_config.values())
+        return config_secret_strings(self.secret_config.values())
 
     @property
     def masked_config(self) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Pending creations: adopts the resources that interrupted creates made, or warns of them.
+"""Adopts the resources that interrupted creates left behind, or warns about them.
 
 Pulumi's engine cannot know the result of an interrupted create, and leaves it to the user. Some providers can
 prove that a resource came from that call. The resource is then recorded as incomplete, and the ordinary steps
@@ -29,9 +29,9 @@ _INCOMPLETE: Final = "its creation was interrupted"
 
 
 class Recovery:
-    """Settles the pending creations of the resources that a run may change.
+    """Resolves the pending creations of the resources that a run may change.
 
-    Creations stay pending if their provider cannot find resources.
+    A creation stays pending if its provider cannot look up created resources.
     """
 
     def __init__(self, run: Run, steps: Steps, targets: Targets) -> None:
@@ -43,14 +43,14 @@ class Recovery:
         """Record the resources of interrupted creations. Errors are added to the run's diagnostics."""
         for operation in self._run.journal.pending_creates:
             try:
-                self._settle(operation)
+                self._resolve(operation)
             except Stopped:
                 return
             except (ProviderError, EngineError) as error:
                 text = f"cannot look up the result of its interrupted creation: {error}"
                 self._run.fail(text, urn=operation.resource.urn, cause=error)
 
-    def _settle(self, operation: PendingOperation) -> None:
+    def _resolve(self, operation: PendingOperation) -> None:
         state = operation.resource
         if not self._targets.covers(state):
             return
@@ -59,9 +59,9 @@ class Recovery:
             return
         self._run.check()
         try:
-            found = self._run.call(provider.find_created, urn=state.urn, inputs=state.inputs)
+            created = self._run.call(provider.find_created, urn=state.urn, inputs=state.inputs)
         except OwnerUnknown as error:
-            found = None
+            created = None
             if not self._is_recorded(state.type, error.id):
                 self._warn(
                     state,
@@ -69,21 +69,21 @@ class Recovery:
                     f"import_={error.id!r}",
                 )
         self._run.check()
-        # A recorded resource existed before, so the interrupted call had been rejected.
-        if found is None or self._is_recorded(state.type, found.id):
-            self._run.journal.settle_create(operation)
+        # If the resource is already recorded, it existed before, so the interrupted call was rejected.
+        if created is None or self._is_recorded(state.type, created.id):
+            self._run.journal.resolve_create(operation)
             return
         replaced = self._run.journal.old(state.urn)
         if replaced is not None and replaced.state.protect and not replaced.state.pending_replacement:
             # Adoption would schedule the deletion of the recorded resource.
             self._warn(
                 state,
-                f"this stack created {found.id} to replace {replaced.state.id}, which is protected. Both are "
+                f"this stack created {created.id} to replace {replaced.state.id}, which is protected. Both are "
                 "left unchanged. To finish the replacement, run `state unprotect` and update again",
             )
             return
-        self._warn(state, f"adopting {found.id}, which this stack created")
-        self._run.journal.adopt(operation, self._adopted(state, found))
+        self._warn(state, f"adopting {created.id}, which this stack created")
+        self._run.journal.adopt(operation, self._adopted_state(state, created))
 
     def _provider(self, state: ResourceState) -> Provider | None:
         """Return the provider of the interrupted call; None if it is not recorded any more."""
@@ -99,22 +99,24 @@ class Recovery:
             (state.type, state.id) == (type_, id_) and not state.pending_replacement for state in states
         )
 
-    def _adopted(self, state: ResourceState, found: CreateResult) -> ResourceState:
+    def _adopted_state(self, state: ResourceState, created: CreateResult) -> ResourceState:
         """Return the state to record. It keeps the options of the create, such as `protect`."""
-        moment = now()
-        state = altered(state, id=found.id, inputs=without_creation_id(state.inputs))
-        outputs = with_secrets(found.outputs, state)
-        state = altered(state, outputs=outputs, init_errors=(_INCOMPLETE,), created=moment, modified=moment)
+        timestamp = now()
+        state = altered(state, id=created.id, inputs=without_creation_id(state.inputs))
+        outputs = with_secrets(created.outputs, state)
+        state = altered(
+            state, outputs=outputs, init_errors=(_INCOMPLETE,), created=timestamp, modified=timestamp
+        )
         # A refresh or a targeted update may have removed dependencies since.
-        gone = state.needs() - {entry.state.urn for entry in self._run.journal.entries()}
-        return without_references(state, gone, dict.fromkeys(gone, ""))
+        removed_urns = state.needs() - {entry.state.urn for entry in self._run.journal.entries()}
+        return without_references(state, removed_urns, dict.fromkeys(removed_urns, ""))
 
     def _warn(self, state: ResourceState, text: str) -> None:
         self._run.events.diagnostic(f"{_INCOMPLETE}; {text}", severity="warning", urn=state.urn)
 
 
 def warn_of_pending_creates(run: Run) -> None:
-    """Tell the user which resources may exist without being recorded."""
+    """Warn the user about resources that may exist without being recorded."""
     pending = run.journal.pending_creates
     if not pending:
         return

@@ -53,7 +53,7 @@ class Providers:
             raise self._unsupported(package)
         return factory()
 
-    def refuse_unsupported(self, states: Iterable[ResourceState]) -> None:
+    def reject_unsupported(self, states: Iterable[ResourceState]) -> None:
         """Raise Unsupported if a recorded resource needs a missing provider."""
         used = {
             state.provider: state
@@ -80,7 +80,7 @@ class Providers:
         *,
         anew: bool = False,
     ) -> None:
-        """Configure the instance of a reference, if it is not configured yet or `anew` is set."""
+        """Configure the instance of a reference, if it is not configured yet or `force` is set."""
         with self._lock:
             if reference in self._configured and not anew:
                 return
@@ -88,7 +88,7 @@ class Providers:
                 self._configured[reference] = Unconfigured()
                 return
             provider = instance or self.make(urns.package_of(urns.parse(reference).type))
-            provider.configure(own_config(inputs))
+            provider.configure(provider_config(inputs))
             self._configured[reference] = provider
 
     def get(self, reference: str) -> Provider:
@@ -122,7 +122,7 @@ class ProviderResources:
     def check(self, *, urn: str, olds: Properties, news: Properties, random_seed: bytes) -> CheckResult:
         """Check the configuration with the provider. The engine's own inputs are not checked."""
         provider = self._instance(urn)
-        result = provider.check_config(urn, own_config(olds), own_config(news))
+        result = provider.check_config(urn, provider_config(olds), provider_config(news))
         reserved: Properties = {key: news[key] for key in _RESERVED if key in news}
         return CheckResult(inputs={**result.inputs, **reserved}, failures=result.failures)
 
@@ -137,7 +137,7 @@ class ProviderResources:
         ignore_changes: tuple[str, ...] = (),
     ) -> DiffResult:
         """Compare the configurations with the provider. A new version alone is an update."""
-        result = self._instance(urn).diff_config(urn, own_config(old_inputs), own_config(news))
+        result = self._instance(urn).diff_config(urn, provider_config(old_inputs), provider_config(news))
         reserved = tuple(key for key in _RESERVED if old_inputs.get(key) != news.get(key))
         if not result.changes and reserved:
             return DiffResult(changes=True, diffs=reserved)
@@ -216,7 +216,7 @@ class ProviderResources:
 
 
 class Unconfigured:
-    """Replaces a provider whose configuration is unknown in a preview. All its results are unknown."""
+    """Stands in for a provider whose configuration is unknown in a preview. All results are unknown."""
 
     def check_config(self, urn: str, olds: Properties, news: Properties) -> CheckResult:
         """Return the configuration as given."""
@@ -270,7 +270,7 @@ def reference(urn: str, id_: str) -> str:
     return f"{urn}::{id_ or UNKNOWN_TEXT}"
 
 
-def own_config(inputs: Properties) -> Properties:
+def provider_config(inputs: Properties) -> Properties:
     """Return a provider resource's inputs without those of the engine."""
     return {key: value for key, value in inputs.items() if key not in _RESERVED}
 

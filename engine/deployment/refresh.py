@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from engine.deployment import resource_diff as plan
 from engine.deployment.journal import Entry
 from engine.deployment.operation_context import Run, Stopped
-from engine.deployment.resource_diff import marked_like, with_secrets
+from engine.deployment.resource_diff import copy_secret_marks, with_secrets
 from engine.deployment.steps import Steps
 from engine.deployment.targets import Targets
 from engine.deployment.worker_threads import Workers
 from engine.errors import EngineError
-from engine.provider import DiffResult, KnowsLeaving, PropertyDiff, Provider, ProviderError
+from engine.provider import DetectsTerminating, DiffResult, PropertyDiff, Provider, ProviderError
 from engine.reporting.events import Op, Step
 from engine.reporting.masking import masked_reasons
 from engine.state.codec import now
@@ -22,10 +22,11 @@ from engine.values.model import same
 
 
 class Refresh:
-    """Reads every managed resource and records its present state. Missing resources are removed.
+    """Reads every managed resource and records its current state. Missing resources are removed.
 
-    A refresh of its own reports the kind of change of each resource. Before an update every step is reported
-    as refresh. With `renews` what is being deleted counts as missing, so that the update makes it again.
+    A standalone refresh reports the kind of change of each resource. Before an update, every step is reported
+    as a refresh. With `recreate_terminating`, a resource that is being deleted counts as missing, so that the
+    update creates it again.
     """
 
     def __init__(
@@ -35,17 +36,17 @@ class Refresh:
         workers: Workers,
         targets: Targets,
         *,
-        alone: bool = False,
-        renews: bool = False,
+        standalone: bool = False,
+        recreate_terminating: bool = False,
     ) -> None:
         self._run = run
         self._steps = steps
         self._workers = workers
         self._targets = targets
-        self._alone = alone
-        self._renews = renews
+        self._standalone = standalone
+        self._recreate_terminating = recreate_terminating
 
-    def carry_out(self) -> None:
+    def refresh_all(self) -> None:
         """Refresh the resources in parallel.
 
         Errors are added to the run's diagnostics and do not stop other reads.
@@ -58,30 +59,32 @@ class Refresh:
         if self._run.failed:
             self._run.halt()
 
-    def settle(self, urns: Iterable[str]) -> None:
+    def resolve_interrupted_operations(self, urns: Iterable[str]) -> None:
         """Read the resources whose update or deletion was interrupted, before any other step.
 
-        Pulumi uses the old record instead, and then does not notice that a resource was half changed or
+        Pulumi uses the old record instead, so it does not notice that a resource was partly changed or
         deleted.
         """
         entries = self._run.journal.entries()
-        unsure = [entry for urn in urns if (entry := self._run.journal.old(urn)) and _readable(entry.state)]
+        interrupted = [
+            entry for urn in urns if (entry := self._run.journal.old(urn)) and _is_readable(entry.state)
+        ]
         with self._workers.executor(self._run.parallel) as pool:
-            list(pool.map(self._settle, unsure))
+            list(pool.map(self._resolve_entry, interrupted))
         self._prune(entries)
 
-    def _settle(self, entry: Entry) -> None:
+    def _resolve_entry(self, entry: Entry) -> None:
         try:
-            after = self._found(entry.state)
+            after = self._read_live_state(entry.state)
         except (ProviderError, EngineError) as error:
             text = f"cannot read the resource after an interrupted operation: {error}"
             self._run.fail(text, urn=entry.state.urn, cause=error)
             return
-        self._run.journal.settle(entry.state.urn)
+        self._run.journal.resolve_interrupted(entry.state.urn)
         if after is None:
             self._run.journal.remove(entry)
         elif not _unchanged(entry.state, after):
-            self._take(entry, after)
+            self._record_live_state(entry, after)
 
     def _refresh(self, entry: Entry) -> None:
         before = entry.state
@@ -89,14 +92,14 @@ class Refresh:
             contextlib.suppress(Stopped),
             self._steps.running(Step(op=Op.REFRESH, old=before, new=before), fatal=False) as outcome,
         ):
-            found = self._read(entry) if _readable(before) else Step(op=Op.SAME, old=before, new=before)
-            self._run.journal.settle(before.urn)
-            outcome.step = found if self._alone else dataclasses.replace(found, op=Op.REFRESH)
+            step = self._read(entry) if _is_readable(before) else Step(op=Op.SAME, old=before, new=before)
+            self._run.journal.resolve_interrupted(before.urn)
+            outcome.step = step if self._standalone else dataclasses.replace(step, op=Op.REFRESH)
 
     def _read(self, entry: Entry) -> Step:
         before = entry.state
-        after = self._found(before)
-        if after is None or (self._renews and self._is_leaving(after)):
+        after = self._read_live_state(before)
+        if after is None or (self._recreate_terminating and self._is_terminating(after)):
             self._run.journal.remove(entry)
             return Step(op=Op.DELETE, old=before)
         if after.init_errors:
@@ -105,12 +108,12 @@ class Refresh:
             self._run.events.diagnostic(text, severity="warning", urn=after.urn)
         if _unchanged(before, after):
             return Step(op=Op.SAME, old=before, new=before)
-        self._take(entry, after)
-        return self._verdict(before, entry.state)
+        self._record_live_state(entry, after)
+        return self._drift_step(before, entry.state)
 
-    def _found(self, state: ResourceState) -> ResourceState | None:
-        """Return the resource's present state; None if it does not exist."""
-        found = self._run.call(
+    def _read_live_state(self, state: ResourceState) -> ResourceState | None:
+        """Return the resource's current state; None if it does not exist."""
+        result = self._run.call(
             self._provider(state).read,
             urn=state.urn,
             id=state.id,
@@ -118,20 +121,20 @@ class Refresh:
             outputs=state.outputs,
             timeout=state.custom_timeouts.get("read"),
         )
-        if found.id is None:
+        if result.id is None:
             return None
-        inputs = marked_like(found.inputs, state.inputs) if found.inputs else state.inputs
-        reasons = masked_reasons(found.reasons, (state.inputs, state.outputs)) if found.reasons else ()
-        after = altered(state, id=found.id, inputs=inputs, init_errors=reasons)
-        return altered(after, outputs=with_secrets(found.outputs, after))
+        inputs = copy_secret_marks(result.inputs, state.inputs) if result.inputs else state.inputs
+        reasons = masked_reasons(result.reasons, (state.inputs, state.outputs)) if result.reasons else ()
+        after = altered(state, id=result.id, inputs=inputs, init_errors=reasons)
+        return altered(after, outputs=with_secrets(result.outputs, after))
 
-    def _is_leaving(self, state: ResourceState) -> bool:
+    def _is_terminating(self, state: ResourceState) -> bool:
         provider = self._provider(state)
-        if state.external or not isinstance(provider, KnowsLeaving):
+        if state.external or not isinstance(provider, DetectsTerminating):
             return False
         return self._run.call(provider.is_leaving, outputs=state.outputs)
 
-    def _take(self, entry: Entry, after: ResourceState) -> None:
+    def _record_live_state(self, entry: Entry, after: ResourceState) -> None:
         before = entry.state
         same_values = same(before.inputs, after.inputs) and same(before.outputs, after.outputs)
         self._run.journal.mark(
@@ -148,11 +151,11 @@ class Refresh:
         assert provider is not None
         return provider
 
-    def _verdict(self, before: ResourceState, after: ResourceState) -> Step:
+    def _drift_step(self, before: ResourceState, after: ResourceState) -> Step:
         """Return the step that a refresh reports.
 
-        It has the difference between the program's inputs and the present state. For resources that are only
-        read, only the outputs are compared.
+        It has the difference between the program's inputs and the current state. For external resources, only
+        the outputs are compared.
         """
         if before.external:
             op = Op.SAME if same(before.outputs, after.outputs) else Op.UPDATE
@@ -166,7 +169,7 @@ class Refresh:
             news=before.inputs,
             ignore_changes=before.ignore_changes,
         )
-        diff = plan.settled(diff, after.inputs, before.inputs)
+        diff = plan.with_fallback_diff(diff, after.inputs, before.inputs)
         op = Op.UPDATE if diff.changes else Op.SAME
         detailed = {
             path: PropertyDiff(item.kind.inverse, item.input_diff) for path, item in diff.detailed.items()
@@ -175,14 +178,14 @@ class Refresh:
 
     def _prune(self, entries: list[Entry]) -> None:
         """Remove references to removed resources. Children of a removed parent move to its parent."""
-        left = {entry.state.urn for entry in entries if not entry.gone}
+        remaining_urns = {entry.state.urn for entry in entries if not entry.gone}
         parents = {entry.state.urn: entry.state.parent for entry in entries if entry.gone}
-        gone = parents.keys() - left
-        if gone:
-            self._run.journal.change_remaining(lambda state: without_references(state, gone, parents))
+        removed_urns = parents.keys() - remaining_urns
+        if removed_urns:
+            self._run.journal.change_remaining(lambda state: without_references(state, removed_urns, parents))
 
 
-def _readable(state: ResourceState) -> bool:
+def _is_readable(state: ResourceState) -> bool:
     return state.custom and not is_provider_type(state.type) and not state.pending_replacement
 
 
@@ -194,20 +197,23 @@ def _unchanged(before: ResourceState, after: ResourceState) -> bool:
     )
 
 
-def without_references(state: ResourceState, gone: set[str], parents: dict[str, str]) -> ResourceState:
-    """Return the state without references to removed resources. `parents` has the parents of those."""
-    if not gone & state.needs():
+def without_references(
+    state: ResourceState, removed_urns: set[str], parents: dict[str, str]
+) -> ResourceState:
+    """Return the state without references to removed resources. `parents` maps those to their parents."""
+    if not removed_urns & state.needs():
         return state
     parent = state.parent
-    while parent in gone:
+    while parent in removed_urns:
         parent = parents[parent]
     return altered(
         state,
         parent=parent,
-        dependencies=tuple(urn for urn in state.dependencies if urn not in gone),
-        replace_with=tuple(urn for urn in state.replace_with if urn not in gone),
-        deleted_with="" if state.deleted_with in gone else state.deleted_with,
+        dependencies=tuple(urn for urn in state.dependencies if urn not in removed_urns),
+        replace_with=tuple(urn for urn in state.replace_with if urn not in removed_urns),
+        deleted_with="" if state.deleted_with in removed_urns else state.deleted_with,
         property_dependencies={
-            key: [urn for urn in urns if urn not in gone] for key, urns in state.property_dependencies.items()
+            key: [urn for urn in urns if urn not in removed_urns]
+            for key, urns in state.property_dependencies.items()
         },
     )

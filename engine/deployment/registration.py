@@ -24,7 +24,7 @@ from engine.values.model import contains_unknown
 
 
 @dataclasses.dataclass(frozen=True)
-class Answer:
+class RegistrationResult:
     """Result of a registration: the recorded state, and whether the program can use it."""
 
     state: ResourceState
@@ -62,10 +62,10 @@ class Registrar:
         self._secret_keys = secret_keys
         self._goals: dict[str, Goal] = {}
         self._aliased: dict[str, str] = {}  # new URN -> old URN of an aliased resource
-        self._taken: dict[str, str] = {}  # old URN -> new URN
+        self._alias_owners: dict[str, str] = {}  # old URN -> new URN
         self._claimed: set[str] = set()  # all registered URNs, new and old
         self._lifecycle = Lifecycle(run, steps, targets, aliased=self._aliased, registered=self._claimed)
-        self._lost: set[str] = set()  # failed, or skipped because a resource they need failed
+        self._failed_urns: set[str] = set()  # failed, or skipped because a resource they need failed
         self._absent: set[str] = set()  # missing resources that this operation must not create
         self._defaults: dict[Package, Future[str]] = {}
         self._lock = threading.Lock()
@@ -76,17 +76,21 @@ class Registrar:
         return frozenset(self._claimed)
 
     @property
-    def lost(self) -> frozenset[str]:
+    def failed_urns(self) -> frozenset[str]:
         """URNs of the resources that failed or were skipped, including their old URNs."""
-        return frozenset((*self._lost, *(self._aliased[urn] for urn in self._lost if urn in self._aliased)))
+        return frozenset(
+            (*self._failed_urns, *(self._aliased[urn] for urn in self._failed_urns if urn in self._aliased))
+        )
 
-    def prepared(self, goal: Goal) -> Goal:
+    def prepare(self, goal: Goal) -> Goal:
         """Return the program's goal with the parent's options, changed by the transforms."""
         self._run.check()
-        return self._transforms.applied(self._inheriting(goal), self._inherited_transforms(goal))
+        return self._transforms.apply_to_resource(
+            self._inherit_options(goal), self._inherited_transforms(goal)
+        )
 
-    def register(self, goal: Goal) -> Answer:
-        """Bring a resource to its desired state. `goal` must be the result of `prepared`.
+    def register(self, goal: Goal) -> RegistrationResult:
+        """Bring a resource to its desired state. `goal` must be the result of `prepare`.
 
         Raises Stopped or an error if this ends the operation.
         """
@@ -102,15 +106,15 @@ class Registrar:
         new = _state(urn, goal)
         old = self._find(urn, goal)
         try:
-            return self._take(goal, new, old)
+            return self._deploy(goal, new, old)
         except StepFailed:
             return self._skip(dataclasses.replace(new, id=old.state.id) if old else new)
 
-    def give_up(self, goal: Goal) -> Answer:
+    def mark_failed(self, goal: Goal) -> RegistrationResult:
         """Record that a component failed. Resources that need it are skipped, or the operation stops."""
         return self._skip(_state(self._urn(goal), goal))
 
-    def read(self, goal: Goal, id_: str) -> Answer:
+    def read(self, goal: Goal, id_: str) -> RegistrationResult:
         """Read a resource that the stack does not manage. The goal has its known inputs."""
         self._run.check()
         try:
@@ -119,20 +123,20 @@ class Registrar:
             return self._skip(_state(self._claim(goal), goal))
         urn = self._claim(goal)
         new = dataclasses.replace(_state(urn, goal), id=id_, external=True)
-        if self._needs_failed(new):
+        if self._depends_on_failed(new):
             return self._skip(new)
         if self._targets.limited:
             self._keep_dependencies(new)
         if self._run.preview and self.awaits_creation(goal.dependencies):
-            new = dataclasses.replace(new, id="")  # it may exist only once these do
+            new = dataclasses.replace(new, id="")  # it may not exist until its dependencies do
         try:
-            return Answer(self._steps.read(new, self._find(urn, goal)))
+            return RegistrationResult(self._steps.read(new, self._find(urn, goal)))
         except StepFailed:
             return self._skip(new)
 
     def awaits_creation(self, needed: Collection[str]) -> bool:
         """Return whether one of the resources, or a descendant of one, does not exist yet."""
-        missing = self._lost | self._absent
+        missing = self._failed_urns | self._absent
         return not missing.isdisjoint(needed) or self._journal.awaits_creation(needed)
 
     def provider_reference(self, goal: Goal) -> str:
@@ -142,7 +146,7 @@ class Registrar:
         chosen = goal.provider or goal.providers.get(name) or (parent and parent.providers.get(name))
         if chosen:
             return chosen
-        if default_providers.denied(name, self._config):
+        if default_providers.is_default_provider_disabled(name, self._config):
             raise EngineError(
                 f"Default provider for {name!r} disabled. {goal.type!r} must use an explicit provider, "
                 "because the stack's configuration sets pulumi:disable-default-providers"
@@ -156,69 +160,69 @@ class Registrar:
     def default_reference(self, package: Package) -> str:
         """Return the reference of a package's default provider. Registers the provider on first use."""
         with self._lock:
-            known = self._defaults.get(package)
-            if known is None:
-                mine = self._defaults[package] = Future()
-        if known is not None:
-            return known.result()
+            existing = self._defaults.get(package)
+            if existing is None:
+                future = self._defaults[package] = Future()
+        if existing is not None:
+            return existing.result()
         try:
             goal = default_providers.default_provider(package, self._config, self._secret_keys)
-            answer = self.register(goal)
-            if answer.failed:
+            result = self.register(goal)
+            if result.failed:
                 raise StepFailed
-            mine.set_result(reference(answer.state.urn, answer.state.id))
+            future.set_result(reference(result.state.urn, result.state.id))
         except BaseException as error:
-            mine.set_exception(error)
+            future.set_exception(error)
             raise
-        return mine.result()
+        return future.result()
 
-    def _take(self, goal: Goal, new: ResourceState, old: Entry | None) -> Answer:
-        if self._needs_failed(new):
+    def _deploy(self, goal: Goal, new: ResourceState, old: Entry | None) -> RegistrationResult:
+        if self._depends_on_failed(new):
             return self._skip(new)
         if self._destroying:
-            found = self._recorded_for_destroy(new, old)
-            if found is not None:
-                return found
+            result = self._state_for_destroy(new, old)
+            if result is not None:
+                return result
         recreated = new.urn in self._lifecycle.delete_first.deleted
         if not (self._targets.covers(new) or recreated):
-            return self._leave(new, old)
+            return self._leave_unchanged(new, old)
         if self._targets.limited:
             self._keep_dependencies(new)
-        return Answer(self._lifecycle.advance(goal, new, old))
+        return RegistrationResult(self._lifecycle.advance(goal, new, old))
 
-    def _recorded_for_destroy(self, new: ResourceState, old: Entry | None) -> Answer | None:
+    def _state_for_destroy(self, new: ResourceState, old: Entry | None) -> RegistrationResult | None:
         """Return the recorded state for a destroy; None if the resource must be created for it."""
         managed = new.custom and not urns.is_provider_type(new.type)
         if not self._absent.isdisjoint(new.needs()) or (managed and old is None):
-            return self._leave(new, None)
+            return self._leave_unchanged(new, None)
         if not managed or old is None:
             return None
         if old.state.external or old.state.pending_replacement:
-            # It is never deleted by this stack, regardless of the program's present options.
-            self._journal.carry([old.state.urn])
-            return Answer(old.state)
-        return Answer(self._steps.same(dataclasses.replace(new, inputs=old.state.inputs), old))
+            # This stack never deletes it, regardless of the program's current options.
+            self._journal.carry_forward([old.state.urn])
+            return RegistrationResult(old.state)
+        return RegistrationResult(self._steps.same(dataclasses.replace(new, inputs=old.state.inputs), old))
 
-    def _leave(self, new: ResourceState, old: Entry | None) -> Answer:
-        """Keep a resource as recorded, or missing."""
+    def _leave_unchanged(self, new: ResourceState, old: Entry | None) -> RegistrationResult:
+        """Leave a resource as it is recorded. A missing resource stays missing."""
         state = old.state if old else new
         with self._steps.running(Step(op=Op.SAME, old=old.state if old else None, new=state)):
             if old is None:
                 self._absent.add(new.urn)
-        return Answer(state, unknown=old is None)
+        return RegistrationResult(state, unknown=old is None)
 
-    def _skip(self, new: ResourceState) -> Answer:
+    def _skip(self, new: ResourceState) -> RegistrationResult:
         if not self._run.options.continue_on_error:
             raise Stopped
-        self._lost.add(new.urn)
-        return Answer(new, failed=True)
+        self._failed_urns.add(new.urn)
+        return RegistrationResult(new, failed=True)
 
-    def _needs_failed(self, new: ResourceState) -> bool:
-        """Return whether the resource needs one that failed. Providers must not get such unknown values."""
-        if not self._lost:
+    def _depends_on_failed(self, new: ResourceState) -> bool:
+        """Return whether a dependency failed. Providers must not receive the resulting unknown values."""
+        if not self._failed_urns:
             return False
         unknown = new.custom and not self._run.preview and contains_unknown(new.inputs)
-        return unknown or not self._lost.isdisjoint(new.needs())
+        return unknown or not self._failed_urns.isdisjoint(new.needs())
 
     def _keep_dependencies(self, new: ResourceState) -> None:
         """Check that the resources that this one needs exist, and record them before it."""
@@ -227,24 +231,24 @@ class Registrar:
             text = f"Resource {new.urn!r} depends on {urn!r} which was not specified in --target list."
             self._run.fail(text, urn=new.urn, stop=not self._run.preview)
         self._run.check()
-        self._journal.carry(sorted(needs))
+        self._journal.carry_forward(sorted(needs))
 
-    def _inheriting(self, goal: Goal) -> Goal:
+    def _inherit_options(self, goal: Goal) -> Goal:
         parent = self._goals.get(goal.parent)
         if parent is None:
             return goal
-        found: dict[str, Any] = {}
+        inherited: dict[str, Any] = {}
         if goal.protect is None and parent.protect is not None:
-            found["protect"] = parent.protect
+            inherited["protect"] = parent.protect
         if goal.retain_on_delete is None and parent.retain_on_delete is not None:
-            found["retain_on_delete"] = parent.retain_on_delete
+            inherited["retain_on_delete"] = parent.retain_on_delete
         if not goal.deleted_with and parent.deleted_with:
-            found["deleted_with"] = parent.deleted_with
+            inherited["deleted_with"] = parent.deleted_with
         if not goal.provider and parent.provider and _shared_package(goal, parent):
-            found["provider"] = parent.provider
+            inherited["provider"] = parent.provider
         if not goal.custom and parent.providers:
-            found["providers"] = {**parent.providers, **goal.providers}
-        return dataclasses.replace(goal, **found) if found else goal
+            inherited["providers"] = {**parent.providers, **goal.providers}
+        return dataclasses.replace(goal, **inherited) if inherited else goal
 
     def _inherited_transforms(self, goal: Goal) -> Iterator[str]:
         parent = self._goals.get(goal.parent)
@@ -261,9 +265,9 @@ class Registrar:
         with self._lock:
             if urn in self._goals:
                 raise EngineError(f"duplicate resource URN {urn!r}; give the resource a unique name")
-            if urn in self._taken:
+            if urn in self._alias_owners:
                 raise EngineError(
-                    f"duplicate resource URN {urn!r}: {self._taken[urn]!r} already claims it through an "
+                    f"duplicate resource URN {urn!r}: {self._alias_owners[urn]!r} already claims it through an "
                     "alias; remove the alias or rename the resource"
                 )
             self._goals[urn] = goal
@@ -272,9 +276,9 @@ class Registrar:
         return urn
 
     def _find(self, urn: str, goal: Goal) -> Entry | None:
-        found = self._journal.old(urn)
-        if found is not None:
-            return found
+        existing = self._journal.old(urn)
+        if existing is not None:
+            return existing
         stack = self._run.stack
         parent_alias = self._aliased.get(goal.parent)
         for alias in aliases.candidates(
@@ -287,10 +291,10 @@ class Registrar:
 
     def _claim_alias(self, urn: str, alias: str) -> bool:
         with self._lock:
-            if alias in self._goals or alias in self._taken:
+            if alias in self._goals or alias in self._alias_owners:
                 return False
             self._aliased[urn] = alias
-            self._taken[alias] = urn
+            self._alias_owners[alias] = urn
             self._claimed.add(alias)
         self._lifecycle.delete_first.await_deletion(alias)
         return True

@@ -29,9 +29,9 @@ class Components:
         Raises Unsupported if the provider does not implement components, Stopped if the component failed.
         """
         self._run.check()
-        goal = self._registrar.prepared(goal)
+        goal = self._registrar.prepare(goal)
         provider = self._provider(goal)
-        # A pool of its own, because a component that waits for nested components must not block their
+        # Use a separate pool, so that a component that waits for nested components does not block their
         # threads.
         with self._workers.executor(self._run.parallel) as pool:
 
@@ -57,11 +57,11 @@ class Components:
 
     def _register(self, resource: Goal, component: Goal) -> Registered:
         if not _is_same(resource, component):  # the component itself was transformed already
-            resource = self._registrar.prepared(resource)
-        answer = self._registrar.register(resource)
-        if answer.failed:
+            resource = self._registrar.prepare(resource)
+        result = self._registrar.register(resource)
+        if result.failed:
             raise StepFailed
-        return Registered(urn=answer.state.urn, id=answer.state.id, outputs=answer.state.outputs)
+        return Registered(urn=result.state.urn, id=result.state.id, outputs=result.state.outputs)
 
 
 def _is_same(left: Goal, right: Goal) -> bool:

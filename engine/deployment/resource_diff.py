@@ -14,7 +14,7 @@ _INIT_ERROR: Final = "#initerror"
 """Stands for a resource's incomplete initialization in replaceOnChanges."""
 
 
-def settled(diff: DiffResult, old_inputs: Properties, news: Properties) -> DiffResult:
+def with_fallback_diff(diff: DiffResult, old_inputs: Properties, news: Properties) -> DiffResult:
     """Return the provider's diff, or a comparison of the inputs if the provider could not decide."""
     return input_diff(old_inputs, news) if diff.changes is None else diff
 
@@ -22,7 +22,7 @@ def settled(diff: DiffResult, old_inputs: Properties, news: Properties) -> DiffR
 def input_diff(old_inputs: Properties, news: Properties) -> DiffResult:
     """Compare inputs property by property, ignoring whether they are secret."""
     old, new = unwrap(old_inputs), unwrap(news)
-    changed = tuple(key for key in {**old, **new} if not _both(old, new, key))
+    changed = tuple(key for key in {**old, **new} if not _is_equal_in_both(old, new, key))
     detailed = {key: PropertyDiff(DiffKind.between(old, new, key), input_diff=True) for key in changed}
     return DiffResult(changes=bool(changed), diffs=changed, detailed=detailed)
 
@@ -31,15 +31,15 @@ def with_replacements(
     diff: DiffResult, replace_on_changes: Iterable[str], *, init_errors: bool
 ) -> DiffResult:
     """Turn changes of properties in replaceOnChanges into replacements."""
-    under = [paths.parse(path) for path in replace_on_changes]
-    if not under or not (diff.changes or init_errors):
+    replace_paths = [paths.parse(path) for path in replace_on_changes]
+    if not replace_paths or not (diff.changes or init_errors):
         return diff
     detailed = {
-        path: PropertyDiff(item.kind.replacing, item.input_diff) if _covered(path, under) else item
+        path: PropertyDiff(item.kind.replacing, item.input_diff) if _is_covered(path, replace_paths) else item
         for path, item in diff.detailed.items()
     }
-    keys = [key for key in (*diff.diffs, *diff.detailed) if _covered(key, under)]
-    if init_errors and _covered(_INIT_ERROR, under):
+    keys = [key for key in (*diff.diffs, *diff.detailed) if _is_covered(key, replace_paths)]
+    if init_errors and _is_covered(_INIT_ERROR, replace_paths):
         keys.append(_INIT_ERROR)
     return dataclasses.replace(
         diff,
@@ -49,16 +49,20 @@ def with_replacements(
     )
 
 
-def forced_by(old: ResourceState, goal: Goal, replaced: Iterable[str]) -> str | None:
+def forced_replacement_reason(old: ResourceState, goal: Goal, replaced: Iterable[str]) -> str | None:
     """Return the reason that forces a replacement regardless of the provider; None if there is none."""
     if old.taint:
         return "id"
-    done = set(replaced)
-    if done.intersection(goal.replace_with):
+    replaced_urns = set(replaced)
+    if replaced_urns.intersection(goal.replace_with):
         return "replaceWith"
-    if goal.deleted_with in done:
+    if goal.deleted_with in replaced_urns:
         return "deletedWith"
-    return "replacementTrigger" if _triggered(old.replacement_trigger, goal.replacement_trigger) else None
+    return (
+        "replacementTrigger"
+        if _is_trigger_changed(old.replacement_trigger, goal.replacement_trigger)
+        else None
+    )
 
 
 def with_unknowns(state: ResourceState, replaced: set[str]) -> Properties | None:
@@ -79,35 +83,35 @@ def with_secrets(outputs: Properties, state: ResourceState) -> Properties:
         key: secret(value) if key in state.additional_secret_outputs else value
         for key, value in outputs.items()
     }
-    return marked_like(marked, state.inputs)
+    return copy_secret_marks(marked, state.inputs)
 
 
-def marked_like(outputs: Properties, inputs: Properties) -> Properties:
+def copy_secret_marks(outputs: Properties, inputs: Properties) -> Properties:
     """Mark values as secret if the input of that name is."""
-    found = dict(outputs)
+    marked = dict(outputs)
     for key, value in inputs.items():
-        if key in found:
+        if key in marked:
             if isinstance(value, Secret):
-                found[key] = secret(found[key])
-            elif isinstance(value, dict) and isinstance(found[key], dict):
-                found[key] = marked_like(found[key], value)
-    return found
+                marked[key] = secret(marked[key])
+            elif isinstance(value, dict) and isinstance(marked[key], dict):
+                marked[key] = copy_secret_marks(marked[key], value)
+    return marked
 
 
-def _triggered(old: Any, new: Any) -> bool:
+def _is_trigger_changed(old: Any, new: Any) -> bool:
     old, new = unwrap(old), unwrap(new)
     if contains_unknown(old) or contains_unknown(new):
         return True
     return old is not None and new is not None and not same(old, new)
 
 
-def _covered(path: str, under: Iterable[paths.Path]) -> bool:
+def _is_covered(path: str, prefixes: Iterable[paths.Path]) -> bool:
     try:
         steps = paths.parse(path)
     except ValueError:  # in a provider's own notation, so not a property of the program
         return False
-    return any(paths.covers(item, steps) for item in under)
+    return any(paths.covers(item, steps) for item in prefixes)
 
 
-def _both(old: Properties, new: Properties, key: str) -> bool:
+def _is_equal_in_both(old: Properties, new: Properties, key: str) -> bool:
     return key in old and key in new and same(old[key], new[key])

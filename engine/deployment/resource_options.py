@@ -13,7 +13,7 @@ from engine.provider import Properties
 from engine.values import wire
 
 _UNITS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_MOMENTS: Final = {
+_HOOK_TYPES: Final = {
     "before_create": "BeforeCreate",
     "after_create": "AfterCreate",
     "before_update": "BeforeUpdate",
@@ -22,14 +22,14 @@ _MOMENTS: Final = {
     "after_delete": "AfterDelete",
     "on_error": "OnError",
 }
-"""Times when hooks run: field names in the request, and names in the state."""
+"""Hook types: maps field names in the request to names in the state."""
 
 _DURATION: Final = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Alias:
-    """Another identity that the resource may have had. Empty parts mean the present value."""
+    """Another identity that the resource may have had. Empty parts default to the current value."""
 
     urn: str = ""
     name: str = ""
@@ -70,7 +70,7 @@ class Goal:
     custom_timeouts: Mapping[str, float] = field(default_factory=dict)
     aliases: tuple[Alias, ...] = ()
     hooks: Mapping[str, list[str]] = field(default_factory=dict)
-    """Names of hooks by the time when they run, such as `BeforeCreate`."""
+    """Names of hooks by hook type, such as `BeforeCreate`."""
     transforms: tuple[str, ...] = ()
     """Tokens of the callbacks that change this registration and those of its descendants."""
     import_id: str = ""
@@ -82,10 +82,10 @@ def from_request(request: resource_pb2.RegisterResourceRequest) -> Goal:
 
     Raises Unsupported for options that this engine lacks, ValueError for malformed values.
     """
-    _refuse_unsupported(request)
+    _reject_unsupported(request)
     trigger = request.replacement_trigger if request.HasField("replacement_trigger") else None
-    inside: dict[str, set[str]] = {}  # dependencies of output values
-    inputs = wire.from_struct(request.object, inside)
+    output_dependencies: dict[str, set[str]] = {}  # dependencies of output values
+    inputs = wire.from_struct(request.object, output_dependencies)
     return Goal(
         type=request.type,
         name=request.name,
@@ -99,7 +99,7 @@ def from_request(request: resource_pb2.RegisterResourceRequest) -> Goal:
         download_url=request.pluginDownloadURL,
         # The SDK collects them in sets. Sorting keeps the record of an unchanged resource unchanged.
         dependencies=tuple(sorted(request.dependencies)),
-        property_dependencies=_property_dependencies(request, inside),
+        property_dependencies=_property_dependencies(request, output_dependencies),
         protect=request.protect if request.HasField("protect") else None,
         retain_on_delete=request.retainOnDelete if request.HasField("retainOnDelete") else None,
         deleted_with=request.deletedWith,
@@ -119,12 +119,12 @@ def from_request(request: resource_pb2.RegisterResourceRequest) -> Goal:
 
 
 def _property_dependencies(
-    request: resource_pb2.RegisterResourceRequest, inside: Mapping[str, set[str]]
+    request: resource_pb2.RegisterResourceRequest, output_dependencies: Mapping[str, set[str]]
 ) -> dict[str, list[str]]:
-    found = {key: sorted(value.urns) for key, value in sorted(request.propertyDependencies.items())}
-    for key, urns in inside.items():
-        found[key] = sorted(urns.union(found.get(key, ())))
-    return found
+    dependencies = {key: sorted(value.urns) for key, value in sorted(request.propertyDependencies.items())}
+    for key, urns in output_dependencies.items():
+        dependencies[key] = sorted(urns.union(dependencies.get(key, ())))
+    return dependencies
 
 
 def seconds(duration: str) -> float:
@@ -143,20 +143,20 @@ def seconds(duration: str) -> float:
 
 def timeouts(message: resource_pb2.RegisterResourceRequest.CustomTimeouts) -> dict[str, float]:
     """Decode the given timeouts to seconds. Raises ValueError if one is malformed."""
-    given = {name: getattr(message, name) for name in ("create", "update", "delete", "read")}
-    return {name: seconds(text) for name, text in given.items() if text}
+    durations = {name: getattr(message, name) for name in ("create", "update", "delete", "read")}
+    return {name: seconds(text) for name, text in durations.items() if text}
 
 
 def hooks(message: resource_pb2.RegisterResourceRequest.ResourceHooksBinding) -> dict[str, list[str]]:
-    """Decode the names of hooks, by the state's names for the times when they run."""
-    return {_MOMENTS[field.name]: list(names) for field, names in message.ListFields()}
+    """Decode the names of hooks, keyed by the hook type as the state names it."""
+    return {_HOOK_TYPES[field.name]: list(names) for field, names in message.ListFields()}
 
 
 def hooks_message(
     names: Mapping[str, list[str]],
 ) -> resource_pb2.RegisterResourceRequest.ResourceHooksBinding:
     """Encode the names of hooks."""
-    fields = {name: names[moment] for name, moment in _MOMENTS.items() if moment in names}
+    fields = {name: names[hook_type] for name, hook_type in _HOOK_TYPES.items() if hook_type in names}
     return resource_pb2.RegisterResourceRequest.ResourceHooksBinding(**fields)
 
 
@@ -175,14 +175,14 @@ def alias(message: alias_pb2.Alias) -> Alias:
     )
 
 
-def _refuse_unsupported(request: resource_pb2.RegisterResourceRequest) -> None:
-    asked = {
+def _reject_unsupported(request: resource_pb2.RegisterResourceRequest) -> None:
+    options = {
         "the state_migrations option": bool(request.state_migrations),
         "the env_var_mappings option": bool(request.envVarMappings),
     }
-    wanted = [what for what, present in asked.items() if present]
-    if wanted:
+    unsupported = [description for description, present in options.items() if present]
+    if unsupported:
         raise Unsupported(
-            f"{request.type} {request.name!r} uses {' and '.join(wanted)}, which the embedded engine does "
+            f"{request.type} {request.name!r} uses {' and '.join(unsupported)}, which the embedded engine does "
             "not support; remove it, or run the stack with Pulumi's own engine"
         )

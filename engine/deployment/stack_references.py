@@ -121,7 +121,7 @@ class Builtin:
                 raise ProviderError("a stack reference cannot be imported")
             return ReadResult(id=id, inputs=inputs, outputs=self._stack_outputs(inputs, "name"))
         _expect_stash(urn)
-        if not inputs:  # an import: nothing but the state knows the value, so that it begins without one
+        if not inputs:  # an import: only the state knows the value, so it starts empty
             return ReadResult(id=id, inputs={"input": None}, outputs={"input": None, "output": None})
         return ReadResult(id=id, inputs=inputs, outputs=outputs)
 
@@ -145,7 +145,7 @@ class Builtin:
     def _stack_outputs(self, args: Properties, key: str) -> Properties:
         name = _text(args, key)
         try:
-            outputs = self._reader.outputs(referenced(name, self._stack.project))
+            outputs = self._reader.outputs(parse_stack_reference(name, self._stack.project))
         except EngineError as error:
             raise ProviderError(f"cannot read stack {name!r}: {error}") from error
         secret = sorted(key for key, value in outputs.items() if contains_secret(value))
@@ -154,7 +154,7 @@ class Builtin:
     def _stack_resources(self, args: Properties, key: str) -> Properties:
         name = _text(args, key)
         try:
-            snapshot = self._reader.snapshot(referenced(name, self._stack.project))
+            snapshot = self._reader.snapshot(parse_stack_reference(name, self._stack.project))
         except EngineError as error:
             raise ProviderError(f"cannot read stack {name!r}: {error}") from error
         outputs = {
@@ -181,7 +181,7 @@ def _expect_stash(urn: str) -> None:
         )
 
 
-def referenced(name: str, project: str) -> StackRef:
+def parse_stack_reference(name: str, project: str) -> StackRef:
     """Return the stack that a StackReference names. `project` is the project of the referring stack.
 
     The name is `stack`, `organization/stack` or `organization/project/stack`. Raises EngineError for others.

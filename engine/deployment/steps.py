@@ -1,7 +1,7 @@
 """Steps of an operation: provider calls with their records and events.
 
 Each step reports its start, records its call as pending, makes the call, and records and reports the result.
-A failed step stops the run. Steps that run at this time finish and are recorded.
+A failed step stops the run. Steps that are already running finish and are recorded.
 """
 
 import contextlib
@@ -15,7 +15,7 @@ from engine.deployment.hooks import Hooks, Subject
 from engine.deployment.journal import Closed, Entry
 from engine.deployment.operation_context import Arguments, Result, Run, StepFailed, Stopped
 from engine.deployment.provider_instances import ProviderResources, Providers
-from engine.deployment.resource_diff import marked_like, with_secrets
+from engine.deployment.resource_diff import copy_secret_marks, with_secrets
 from engine.errors import BackendError, CheckpointRefused, EngineError
 from engine.provider import (
     CREATION_ID,
@@ -41,7 +41,7 @@ NO_DIFF: Final = DiffResult(changes=False)
 
 
 class Protected(EngineError):
-    """A protected resource was to be deleted. It stays, other deletions continue, and the operation fails."""
+    """A step tried to delete a protected resource. Other deletions continue, and the operation fails."""
 
 
 @dataclasses.dataclass
@@ -93,13 +93,13 @@ class Steps:
     def create(
         self, new: ResourceState, old: Entry | None = None, diff: DiffResult = NO_DIFF
     ) -> ResourceState:
-        """Create a resource, or the new half of a replacement of `old`."""
+        """Create a resource, or the replacement of `old`."""
         op = Op.CREATE if old is None else Op.CREATE_REPLACEMENT
         with self.running(_step(op, old.state if old else None, new, diff)) as outcome:
             self._hooks.before("create", new=new)
             provider = self.provider_for(new)
             if provider is None:
-                state = _stamped(new)
+                state = _with_timestamps(new)
                 self._record_new(state, old, None)
             else:
                 state = self._create(new, provider, old)
@@ -110,15 +110,15 @@ class Steps:
     def update(self, new: ResourceState, old: Entry, diff: DiffResult = NO_DIFF) -> ResourceState:
         """Update a resource in place."""
         before = old.state
-        kept = altered(new, id=before.id, created=before.created, modified=before.modified)
-        with self.running(_step(Op.UPDATE, before, kept, diff)) as outcome:
-            self._hooks.before("update", old=before, new=kept)
+        desired = altered(new, id=before.id, created=before.created, modified=before.modified)
+        with self.running(_step(Op.UPDATE, before, desired, diff)) as outcome:
+            self._hooks.before("update", old=before, new=desired)
             provider = self.provider_for(new)
             if provider is None:
-                state = altered(kept, outputs=before.outputs)
+                state = altered(desired, outputs=before.outputs)
                 self._journal.record(state, old=old)
             else:
-                state = self._update(kept, provider, old)
+                state = self._update(desired, provider, old)
             outcome.new = state
             self._hooks.after("update", old=before, new=state)
         return state
@@ -137,7 +137,7 @@ class Steps:
         with self.running(Step(op=op, old=state, logical=op is Op.DELETE)):
             self._hooks.before("delete", old=state)
             if state.protect and op is Op.DELETE:
-                raise _protected(state)
+                raise _protected_error(state)
             token = self._delete(state) if call and not self._run.preview else None
             if keep:
                 self._journal.mark(entry, token=token, pending_replacement=True)
@@ -148,7 +148,8 @@ class Steps:
     def read(self, new: ResourceState, old: Entry | None) -> ResourceState:
         """Read a resource that the stack does not manage, and record it.
 
-        A managed resource with another id is replaced by it. One with an equal id is not managed any more.
+        It replaces a managed resource with a different ID. A managed resource with the same ID becomes
+        unmanaged.
         """
         before = old.state if old else None
         replacing = before is not None and not before.external and before.id != new.id
@@ -176,9 +177,9 @@ class Steps:
         op = Op.IMPORT_REPLACEMENT if replacing else Op.IMPORT
         with self.running(Step(op=op, old=before, new=new, logical=not replacing)) as outcome:
             with self._pending("importing", new) as token:
-                state = outcome.new = self._found(new)
+                state = outcome.new = self._read_for_import(new)
             if replacing and before is not None and not before.external and state.id == before.id:
-                # The recorded resource itself, with its id in another form, so that it must not be deleted.
+                # This is the recorded resource with its ID in another form, so it must not be deleted.
                 replacing = False
                 outcome.step = Step(op=Op.IMPORT, old=before, new=state)
                 self._journal.record(state, old=old, token=token)
@@ -205,50 +206,50 @@ class Steps:
         # Providers may raise anything. Any exception fails the step and ends the run.
         except Exception as error:
             text = str(error) or repr(error)
-            self._run.fail(text, urn=step.urn, cause=error, stop=fatal and not self._survives(error))
+            self._run.fail(text, urn=step.urn, cause=error, stop=fatal and not self._continues_after(error))
             events.report_failure(step)
             raise StepFailed from error
-        announced, step = step, outcome.step or step
+        started_step, step = step, outcome.step or step
         if outcome.new is not None:
             step = dataclasses.replace(step, new=outcome.new)
-        later = not step.state.custom and step.new is not None  # a component's outputs come later
+        outputs_deferred = not step.state.custom and step.new is not None  # a component's outputs come later
         events.report_end(
             step,
-            silent=later and announced.op is not Op.REFRESH and not self._run.preview,
+            silent=outputs_deferred and started_step.op is not Op.REFRESH and not self._run.preview,
             counted=outcome.counted,
         )
 
-    def _survives(self, error: Exception) -> bool:
+    def _continues_after(self, error: Exception) -> bool:
         """Return whether the operation continues after this error."""
-        goes_on = self._run.options.continue_on_error and not isinstance(error, _FATAL)
-        return goes_on or isinstance(error, Protected)
+        continues = self._run.options.continue_on_error and not isinstance(error, _FATAL)
+        return continues or isinstance(error, Protected)
 
     def _create(self, new: ResourceState, provider: Provider, old: Entry | None) -> ResourceState:
-        sent = self._with_creation_id(new, provider)
-        with self._pending("creating", sent) as token:
+        request_state = self._with_creation_id(new, provider)
+        with self._pending("creating", request_state) as token:
             try:
                 result = self._call(
                     Subject("create", new=new),
                     provider.create,
                     urn=new.urn,
-                    inputs=sent.inputs,
+                    inputs=request_state.inputs,
                     timeout=new.custom_timeouts.get("create"),
                     preview=self._run.preview,
                 )
             except PartialFailure as failure:
-                partial = _finished(new, failure.outputs, id_=failure.id, reasons=failure.reasons)
-                self._record_new(_stamped(partial), old, token)
+                partial = _with_result(new, failure.outputs, id_=failure.id, reasons=failure.reasons)
+                self._record_new(_with_timestamps(partial), old, token)
                 raise
         if not result.id and not self._run.preview:
             raise EngineError("the provider created the resource but returned no id for it")
-        state = _stamped(_finished(new, result.outputs, id_=result.id))
+        state = _with_timestamps(_with_result(new, result.outputs, id_=result.id))
         self._record_new(state, old, token)
         return state
 
     def _with_creation_id(self, new: ResourceState, provider: Provider) -> ResourceState:
-        """Add a new creation id to the inputs, if the provider can write it with the resource.
+        """Add a new creation ID to the inputs, if the provider can write it with the resource.
 
-        Inputs are the place for it because Pulumi's CLI and earlier releases preserve them.
+        The ID is stored in the inputs because Pulumi's CLI and earlier releases preserve them.
         """
         can_mark = isinstance(provider, MarksCreated) and provider.can_mark(urn=new.urn, inputs=new.inputs)
         if self._run.preview or not can_mark:
@@ -273,11 +274,11 @@ class Steps:
                 )
             except PartialFailure as failure:
                 # The old inputs stay, so that the next run sees the difference and continues.
-                partial = _finished(new, failure.outputs, reasons=failure.reasons)
+                partial = _with_result(new, failure.outputs, reasons=failure.reasons)
                 partial = altered(partial, inputs=before.inputs, modified=now())
                 self._journal.record(partial, old=old, token=token)
                 raise
-        state = altered(_finished(new, outputs), modified=now())
+        state = altered(_with_result(new, outputs), modified=now())
         self._journal.record(state, old=old, token=token)
         return state
 
@@ -305,15 +306,15 @@ class Steps:
         if result.id is None:
             raise ProviderError(f"no {new.type} with the id {new.id!r} exists")
         reasons = masked_reasons(result.reasons, new.inputs)
-        state = _finished(new, result.outputs, id_=result.id, reasons=reasons)
+        state = _with_result(new, result.outputs, id_=result.id, reasons=reasons)
         if before is None:
             return state
         changed = not (same(before.inputs, state.inputs) and same(before.outputs, state.outputs))
         return altered(state, created=before.created, modified=now() if changed else before.modified)
 
-    def _found(self, new: ResourceState) -> ResourceState:
+    def _read_for_import(self, new: ResourceState) -> ResourceState:
         """Return the resource to import, as its provider reads it."""
-        found = self._run.call(
+        result = self._run.call(
             self._provider(new).read,
             urn=new.urn,
             id=new.import_id,
@@ -321,16 +322,18 @@ class Steps:
             outputs={},
             timeout=new.custom_timeouts.get("read"),
         )
-        if found.id is None:
+        if result.id is None:
             raise ProviderError(f"resource {new.import_id!r} does not exist")
-        if new.inputs and not (found.inputs or self._run.preview):
+        if new.inputs and not (result.inputs or self._run.preview):
             raise ProviderError(
                 f"the provider of {new.type} does not support importing: it returned no inputs for "
                 f"{new.import_id!r}; remove the `import_` option"
             )
-        reasons = masked_reasons(found.reasons, new.inputs)
-        new = altered(new, inputs=marked_like(found.inputs, new.inputs))
-        return _stamped(_finished(new, found.outputs, id_=found.id or new.import_id, reasons=reasons))
+        reasons = masked_reasons(result.reasons, new.inputs)
+        new = altered(new, inputs=copy_secret_marks(result.inputs, new.inputs))
+        return _with_timestamps(
+            _with_result(new, result.outputs, id_=result.id or new.import_id, reasons=reasons)
+        )
 
     def _provider(self, state: ResourceState) -> Provider:
         provider = self.provider_for(state)
@@ -354,21 +357,21 @@ class Steps:
         with progress.receiving(partial(self._report, subject)):
             if not subject.state.resource_hooks:
                 return self._run.call(function, *args, **kwargs)
-            return self._hooks.retrying(subject, lambda: self._run.call(function, *args, **kwargs))
+            return self._hooks.call_with_retries(subject, lambda: self._run.call(function, *args, **kwargs))
 
     def _report(self, subject: Subject, text: str) -> None:
-        """Report a message of a running call beside its resource."""
+        """Report a progress message of a running call for its resource."""
         self._run.events.diagnostic(text, severity="info", urn=subject.state.urn, ephemeral=True)
 
     @contextlib.contextmanager
     def _pending(self, kind: str, state: ResourceState) -> Iterator[int | None]:
         """Record a provider call as pending while it runs.
 
-        After a ProviderError nothing changed, so that the record is removed. After any other exception the
-        outcome is unknown, so that the record stays for the next run.
+        After a ProviderError nothing has changed, so the record is removed. After any other exception the
+        outcome is unknown, so the record is kept for the next run.
         """
         if is_provider_type(state.type):
-            yield None  # instances live in this process, so that a crash leaves nothing behind
+            yield None  # provider instances live in this process, so a crash leaves nothing behind
             return
         token = self._journal.begin(kind, state)
         try:
@@ -392,7 +395,7 @@ def _step(op: Op, old: ResourceState | None, new: ResourceState, diff: DiffResul
     )
 
 
-def _finished(
+def _with_result(
     new: ResourceState, outputs: Properties, *, id_: str | None = None, reasons: tuple[str, ...] = ()
 ) -> ResourceState:
     return altered(
@@ -403,12 +406,12 @@ def _finished(
     )
 
 
-def _stamped(state: ResourceState) -> ResourceState:
-    moment = now()
-    return altered(state, created=moment, modified=moment)
+def _with_timestamps(state: ResourceState) -> ResourceState:
+    timestamp = now()
+    return altered(state, created=timestamp, modified=timestamp)
 
 
-def _protected(state: ResourceState) -> Protected:
+def _protected_error(state: ResourceState) -> Protected:
     return Protected(
         f"resource {state.urn!r} cannot be deleted because it is protected. To unprotect it, remove the "
         "`protect` flag from the resource in the program and update, or use `state unprotect`"

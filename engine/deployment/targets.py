@@ -15,7 +15,7 @@ class Patterns:
         texts = tuple(texts)
         self.literals = tuple(text for text in texts if "*" not in text)
         """Complete URNs, in their order."""
-        self._globs = tuple(re.compile(_expression(text)) for text in texts if "*" in text)
+        self._globs = tuple(re.compile(_pattern_to_regex(text)) for text in texts if "*" in text)
         self._known = frozenset(self.literals)
 
     def __bool__(self) -> bool:
@@ -45,7 +45,7 @@ class Targets:
         self.excluded = Patterns(options.excludes)
         self._with_dependents = options.target_dependents
         self._without_dependents = options.exclude_dependents
-        self._reached: set[str] = set()  # targets or excluded resources so far, to find their dependents
+        self._matched_urns: set[str] = set()  # targets or excluded resources so far, to find their dependents
         self.limited = bool(self.named or self.excluded)
         """Whether any resources are left out."""
 
@@ -53,58 +53,58 @@ class Targets:
         """Return whether a resource may be changed. The stack and providers always may."""
         if not self.limited:
             return True
-        return self._decide(state) or is_provider_type(state.type) or state.type == STACK_TYPE
+        return self._is_selected(state) or is_provider_type(state.type) or state.type == STACK_TYPE
 
     def readable(self, states: Iterable[ResourceState]) -> list[ResourceState]:
         """Return the recorded resources that a refresh may read. `states` are in file order."""
-        return [state for state in states if not self.limited or self._decide(state)]
+        return [state for state in states if not self.limited or self._is_selected(state)]
 
     def deletable(self, states: Sequence[ResourceState]) -> set[str]:
         """Return the URNs of recorded resources that may be deleted, or must be deleted with others.
 
-        For targets these are the targets and their dependents; `is_untargeted` returns whether a dependent is
-        allowed. Resources that excluded ones need must not be deleted. `states` are in file order.
+        With targets, these are the targets and their dependents; `is_untargeted` reports whether a dependent
+        is disallowed. Dependencies of excluded resources must not be deleted. `states` are in file order.
         """
         if self.named:
             return dependents(states, {state.urn for state in states if self.named.match(state.urn)})
-        kept = {state.urn for state in states if self.excluded.match(state.urn)}
+        retained = {state.urn for state in states if self.excluded.match(state.urn)}
         if self._without_dependents:
-            kept = dependents(states, kept)
-        kept = _needed(states, kept)
-        return {state.urn for state in states} - kept
+            retained = dependents(states, retained)
+        retained = _with_dependencies(states, retained)
+        return {state.urn for state in states} - retained
 
     def is_untargeted(self, urn: str) -> bool:
         """Return whether the targets do not allow the deletion of a resource."""
         return bool(self.named) and not self._with_dependents and not self.named.match(urn)
 
-    def _decide(self, state: ResourceState) -> bool:
+    def _is_selected(self, state: ResourceState) -> bool:
         by_target = bool(self.named)
-        brings_along = self._with_dependents if by_target else self._without_dependents
-        met = (self.named if by_target else self.excluded).match(state.urn)
-        if met or (brings_along and not self._reached.isdisjoint(state.needs())):
-            self._reached.add(state.urn)
+        include_dependents = self._with_dependents if by_target else self._without_dependents
+        matches = (self.named if by_target else self.excluded).match(state.urn)
+        if matches or (include_dependents and not self._matched_urns.isdisjoint(state.needs())):
+            self._matched_urns.add(state.urn)
             return by_target
         return not by_target
 
 
 def dependents(states: Iterable[ResourceState], roots: set[str]) -> set[str]:
     """Return the roots and their direct and indirect dependents. `states` are in file order."""
-    found = set(roots)
+    selected = set(roots)
     for state in states:
-        if not found.isdisjoint(state.needs()):
-            found.add(state.urn)
-    return found
+        if not selected.isdisjoint(state.needs()):
+            selected.add(state.urn)
+    return selected
 
 
-def _needed(states: Sequence[ResourceState], roots: set[str]) -> set[str]:
-    found = set(roots)
+def _with_dependencies(states: Sequence[ResourceState], roots: set[str]) -> set[str]:
+    selected = set(roots)
     for state in reversed(states):
-        if state.urn in found:
-            found |= state.needs()
-    return found
+        if state.urn in selected:
+            selected |= state.needs()
+    return selected
 
 
-def _expression(pattern: str) -> str:
+def _pattern_to_regex(pattern: str) -> str:
     """Return the regular expression of a pattern."""
     return ".*".join("[^:]*".join(map(re.escape, part.split("*"))) for part in pattern.split("**"))
 

@@ -68,7 +68,7 @@ class Transforms:
         with self._lock:
             self._invoke += (token,)
 
-    def applied(self, goal: Goal, inherited: Iterable[str]) -> Goal:
+    def apply_to_resource(self, goal: Goal, inherited: Iterable[str]) -> Goal:
         """Return the goal after its own transforms, the `inherited` ones and those of the stack.
 
         Raises EngineError if one raises or returns invalid values.
@@ -84,18 +84,18 @@ class Transforms:
             properties=outputs(goal.inputs, goal.property_dependencies if goal.transforms else {}),
             options=_options(goal),
         )
-        with _failing(f"a transform of {goal.type} {goal.name!r}"):
+        with _wrap_errors(f"a transform of {goal.type} {goal.name!r}"):
             for token in tokens:
-                # The result of one is passed to the next unchanged, so that only the first one gets secrets
-                # as outputs.
-                answer = self._callbacks.call(token, request, resource_pb2.TransformResponse)
-                if answer.HasField("options"):
-                    request.options.CopyFrom(answer.options)
-                if answer.HasField("properties"):
-                    request.properties.CopyFrom(answer.properties)
+                # Each result is passed to the next transform unchanged, so only the first one gets secrets as
+                # outputs.
+                response = self._callbacks.call(token, request, resource_pb2.TransformResponse)
+                if response.HasField("options"):
+                    request.options.CopyFrom(response.options)
+                if response.HasField("properties"):
+                    request.properties.CopyFrom(response.properties)
             return _with_properties(_with_options(goal, request.options), request.properties)
 
-    def applied_to_invoke(self, goal: InvokeGoal) -> InvokeGoal:
+    def apply_to_invoke(self, goal: InvokeGoal) -> InvokeGoal:
         """Return the call after the invoke transforms. Raises EngineError if one raises."""
         if not self._invoke:
             return goal
@@ -105,13 +105,13 @@ class Transforms:
         request = resource_pb2.TransformInvokeRequest(
             token=goal.token, args=wire.to_struct(goal.args), options=options
         )
-        with _failing(f"a transform of the invoke {goal.token}"):
+        with _wrap_errors(f"a transform of the invoke {goal.token}"):
             for token in self._invoke:
-                answer = self._callbacks.call(token, request, resource_pb2.TransformInvokeResponse)
-                if answer.HasField("options"):
-                    request.options.CopyFrom(answer.options)
-                if answer.HasField("args"):
-                    request.args.CopyFrom(answer.args)
+                response = self._callbacks.call(token, request, resource_pb2.TransformInvokeResponse)
+                if response.HasField("options"):
+                    request.options.CopyFrom(response.options)
+                if response.HasField("args"):
+                    request.args.CopyFrom(response.args)
             return dataclasses.replace(
                 goal,
                 args=wire.from_struct(request.args),
@@ -122,24 +122,28 @@ class Transforms:
 
 
 @contextlib.contextmanager
-def _failing(what: str) -> Iterator[None]:
+def _wrap_errors(description: str) -> Iterator[None]:
     try:
         yield
     except (CallbackFailed, ValueError) as error:
-        raise EngineError(f"{what} failed: {error}") from error
+        raise EngineError(f"{description} failed: {error}") from error
 
 
 def _with_properties(goal: Goal, properties: struct_pb2.Struct) -> Goal:
-    found: dict[str, set[str]] = {}
-    inputs = wire.from_struct(properties, found)
-    # The SDK returns no dependencies from transforms, so that each input keeps its own.
-    known = goal.property_dependencies
-    dependencies = {key: sorted({*known.get(key, ()), *found.get(key, ())}) for key in sorted(inputs)}
+    output_dependencies: dict[str, set[str]] = {}
+    inputs = wire.from_struct(properties, output_dependencies)
+    # The SDK returns no dependencies from transforms, so each input keeps its own.
+    declared = goal.property_dependencies
+    dependencies = {
+        key: sorted({*declared.get(key, ()), *output_dependencies.get(key, ())}) for key in sorted(inputs)
+    }
     return dataclasses.replace(
         goal,
         inputs=inputs,
         property_dependencies=dependencies,
-        dependencies=tuple(sorted({*goal.dependencies, *(urn for urns in found.values() for urn in urns)})),
+        dependencies=tuple(
+            sorted({*goal.dependencies, *(urn for urns in output_dependencies.values() for urn in urns)})
+        ),
     )
 
 
@@ -202,9 +206,9 @@ def _options(goal: Goal) -> resource_pb2.TransformResourceOptions:
 def _alias(alias: Alias) -> alias_pb2.Alias:
     if alias.urn:
         return alias_pb2.Alias(urn=alias.urn)
-    place = {"noParent": True} if alias.no_parent else {"parentUrn": alias.parent}
+    parent_fields = {"noParent": True} if alias.no_parent else {"parentUrn": alias.parent}
     spec = alias_pb2.Alias.Spec(
-        name=alias.name, type=alias.type, stack=alias.stack, project=alias.project, **place
+        name=alias.name, type=alias.type, stack=alias.stack, project=alias.project, **parent_fields
     )
     return alias_pb2.Alias(spec=spec)
 

@@ -45,7 +45,7 @@ class UpdateReporter:
             self._run.fail(str(error) or repr(error), cause=error)
         self._commit()
         self._write_history()
-        self._run.events.finish(result=self._result, unsure=self._run.journal.calling)
+        self._run.events.finish(result=self._result, unsure=self._run.journal.has_pending_calls)
         # Exceptions that end the process take precedence over the failure that they caused.
         if self._run.failed and (error is None or isinstance(error, Exception)):
             raise self._failure() from self._run.cause
@@ -83,10 +83,10 @@ class UpdateReporter:
         return "failed" if self._run.failed else "succeeded"
 
     def _failure(self) -> UpdateFailed:
-        what = f"{self._kind} of {self._run.stack}"
+        operation = f"{self._kind} of {self._run.stack}"
         diagnostics = tuple(self._run.diagnostics)
         if not self._run.canceled:
-            return UpdateFailed(f"{what} failed: {diagnostics[0]}", diagnostics)
+            return UpdateFailed(f"{operation} failed: {diagnostics[0]}", diagnostics)
         cancellation = self._request.options.cancellation
         terminated = cancellation is not None and cancellation.terminated and self._run.journal.closed
-        return UpdateCanceled(f"{what} was canceled", diagnostics, terminated=terminated)
+        return UpdateCanceled(f"{operation} was canceled", diagnostics, terminated=terminated)

@@ -1,4 +1,4 @@
-"""Worker threads that operations share, because starting one takes a tenth of a small update."""
+"""Worker threads that operations share. Starting one costs a tenth of the time of a small update."""
 
 import contextlib
 import queue
@@ -17,7 +17,7 @@ IDLE_SECONDS: Final = 30.0
 
 
 class Workers:
-    """The threads of an engine. Their number follows the work, and idle ones end."""
+    """An engine's thread pool. It grows with the load, and idle threads exit."""
 
     def __init__(self) -> None:
         self._idle: list[_Queue] = []
@@ -74,7 +74,7 @@ class Executor(futures.Executor):
     ) -> futures.Future[Result]:
         """Run the call when a thread is free."""
         future: futures.Future[Result] = futures.Future()
-        self.start(lambda: _fulfil(future, lambda: fn(*args, **kwargs)))
+        self.start(lambda: _resolve_future(future, lambda: fn(*args, **kwargs)))
         return future
 
     def start(self, work: Callable[[], None]) -> None:
@@ -131,7 +131,7 @@ class Executor(futures.Executor):
             work()
 
 
-def _fulfil(future: futures.Future[Any], call: Callable[[], Any]) -> None:
+def _resolve_future(future: futures.Future[Any], call: Callable[[], Any]) -> None:
     if not future.set_running_or_notify_cancel():
         return
     try:

@@ -25,8 +25,8 @@ class KubernetesProviders:
 
     def __init__(self, *, server_previews: bool | None = None, delete_in_background: bool = False) -> None:
         self._propagation = BACKGROUND if delete_in_background else FOREGROUND
-        asked = os.environ.get("PULUMI_K8S_SERVER_PREVIEWS", "").lower() == "true"
-        self._server_previews = asked if server_previews is None else server_previews
+        env_default = os.environ.get("PULUMI_K8S_SERVER_PREVIEWS", "").lower() == "true"
+        self._server_previews = env_default if server_previews is None else server_previews
         self._lock = threading.Lock()
         self._clusters: dict[str, Cluster] = {}
 

@@ -15,16 +15,16 @@ from engine.deployment.resource_options import Goal
 from engine.kubernetes.objects import creation_id, recorded_state
 from engine.kubernetes.objects.addressing import Addressing, Identity
 from engine.kubernetes.objects.annotations import FOREGROUND, annotations_of, is_true, propagation_policy
-from engine.kubernetes.objects.check import checked
+from engine.kubernetes.objects.check import check_inputs
 from engine.kubernetes.objects.cluster import Cluster, Target, recorded_id
 from engine.kubernetes.objects.diff import compare
-from engine.kubernetes.objects.error_messages import explained, explanation, is_missing
+from engine.kubernetes.objects.error_messages import error_message, is_missing, provider_error
 from engine.kubernetes.objects.kinds import type_of
 from engine.kubernetes.objects.provider_config import Settings, check_settings, diff_settings, settings_of
 from engine.kubernetes.objects.timeouts import timeout_seconds
-from engine.kubernetes.objects.unsupported import refused_type
+from engine.kubernetes.objects.unsupported import unsupported_type_reason
 from engine.kubernetes.operations import create, patches, previews
-from engine.kubernetes.operations.delete import WAITED_FOR_ONLY_IF_ASKED, delete
+from engine.kubernetes.operations.delete import SKIP_AWAIT_KINDS, delete
 from engine.kubernetes.operations.reading import Reader
 from engine.kubernetes.readiness.waiting import NotReady, is_complete, problems, wait_until_ready
 from engine.kubernetes.yaml import components, functions
@@ -98,7 +98,7 @@ class KubernetesProvider:
         if self._settings.render_folder:
             self._renderer = Renderer(self._settings.render_folder)
         elif self._settings.delete_unreachable or self._settings.skip_update_unreachable:
-            self._unreachable = not self._addressing.answers()
+            self._unreachable = not self._addressing.is_reachable()
 
     def check(self, *, urn: str, olds: Properties, news: Properties, random_seed: bytes) -> CheckResult:
         """Add name, namespace and defaults. Reads the cluster only for the scope of custom kinds."""
@@ -106,10 +106,10 @@ class KubernetesProvider:
             return CheckResult(inputs=olds)
         token = type_of(urn)
         identity = Identity.of(token, news)
-        if reason := refused_type(token, news) or self._unknown(identity):
+        if reason := unsupported_type_reason(token, news) or self._unknown(identity):
             return CheckResult(inputs=news, failures=(CheckFailure("", reason),))
         self._warn(urn, news)
-        result = checked(
+        result = check_inputs(
             urn=urn,
             identity=identity,
             olds=olds,
@@ -171,10 +171,10 @@ class KubernetesProvider:
             live = create.create(target, document, identity, self._settings, manager, deadline)
         except (ApiError, Unreachable) as error:
             if isinstance(error, Unreachable) or error.code >= 500:
-                raise OutcomeUnknown(explanation(error, "create", target)) from error
-            raise explained(error, "create", target) from error
+                raise OutcomeUnknown(error_message(error, "create", target)) from error
+            raise provider_error(error, "create", target) from error
         finally:
-            self._reader.forget(target)
+            self._reader.invalidate(target)
         outputs = self._awaited(target, live, inputs, manager, document["apiVersion"], deadline)
         return CreateResult(id=target.id, outputs=outputs)
 
@@ -192,7 +192,7 @@ class KubernetesProvider:
         try:
             live = target and create.find_created(target, document)
         except (ApiError, Unreachable) as error:
-            raise explained(error, "read", recorded_id(document)) from error
+            raise provider_error(error, "read", recorded_id(document)) from error
         if not target or not live:
             return None
         manager, initial = recorded_state.new_manager(), document["apiVersion"]
@@ -233,19 +233,19 @@ class KubernetesProvider:
             )
         except Unreachable as error:
             # It may have taken effect. Recorded as pending, it is read before the next update.
-            raise OutcomeUnknown(explanation(error, "update", target)) from error
+            raise OutcomeUnknown(error_message(error, "update", target)) from error
         except ApiError as error:
             if is_missing(error):
-                raise ResourceGone(explanation(error, "update", target)) from error
+                raise ResourceGone(error_message(error, "update", target)) from error
             # As in Pulumi's provider, a rejected update is recorded as a partial failure: old object, new
             # `__inputs`.
             outputs = recorded_state.outputs_of(
                 live, news, manager=previous or managers[0], initial_api_version=initial
             )
-            reasons = (explanation(error, "update", target),)
+            reasons = (error_message(error, "update", target),)
             raise PartialFailure(id=id, outputs=outputs, reasons=reasons) from error
         finally:
-            self._reader.forget(target)
+            self._reader.invalidate(target)
         return self._awaited(target, updated, news, managers[0], initial, deadline)
 
     def delete(
@@ -279,13 +279,13 @@ class KubernetesProvider:
                 target,
                 uid=uid,
                 policy=propagation_policy(inputs, self._propagation),
-                wait=not (is_true(inputs, "skipAwait") and identity.kind in WAITED_FOR_ONLY_IF_ASKED),
+                wait=not (is_true(inputs, "skipAwait") and identity.kind in SKIP_AWAIT_KINDS),
                 timeout=timeout_seconds(inputs, timeout),
             )
         except (ApiError, Unreachable) as error:
-            raise explained(error, "delete", target) from error
+            raise provider_error(error, "delete", target) from error
         finally:
-            self._reader.forget(target)
+            self._reader.invalidate(target)
 
     def read(
         self,
@@ -316,16 +316,18 @@ class KubernetesProvider:
         except NotFound:
             return ReadResult(id=None)
         except (ApiError, Unreachable) as error:
-            raise explained(error, "read", target) from error
-        found, result = recorded_state.read(live, inputs, outputs, builtin=target.kind.builtin)
-        return ReadResult(id=target.id, inputs=found, outputs=result, reasons=reasons)
+            raise provider_error(error, "read", target) from error
+        new_inputs, result = recorded_state.read(live, inputs, outputs, builtin=target.kind.builtin)
+        return ReadResult(id=target.id, inputs=new_inputs, outputs=result, reasons=reasons)
 
     def is_leaving(self, outputs: Properties) -> bool:
         """Return whether an object is being deleted, alone or with its namespace."""
         if self._renderer or self._unreachable:  # it was not read from the cluster
             return False
         metadata = recorded_state.recorded_live(outputs).get("metadata") or {}
-        return "deletionTimestamp" in metadata or self._addressing.is_leaving(metadata.get("namespace"))
+        return "deletionTimestamp" in metadata or self._addressing.is_namespace_terminating(
+            metadata.get("namespace")
+        )
 
     def invoke(self, token: str, args: Properties) -> Properties:
         """Call a function that reads YAML or a Kustomize folder."""
@@ -360,7 +362,7 @@ class KubernetesProvider:
         return (
             possible
             and not contains_unknown(inputs)
-            and self._addressing.known(identity.api_version, identity.kind) is not None
+            and self._addressing.find_kind(identity.api_version, identity.kind) is not None
         )
 
     def _render(self, document: Json, inputs: Properties, recorded: Properties) -> Properties:
@@ -378,7 +380,7 @@ class KubernetesProvider:
     ) -> Properties:
         """Wait until the object is ready, and return the outputs.
 
-        Raises PartialFailure with the present object if it does not become ready.
+        Raises PartialFailure with the current object if it does not become ready.
         """
         reasons: tuple[str, ...] = ()
         try:
@@ -407,11 +409,13 @@ class KubernetesProvider:
         except NotFound:
             return True
         except (ApiError, Unreachable) as error:
-            raise explained(error, "read", id) from error
+            raise provider_error(error, "read", id) from error
 
     def _unknown(self, identity: Identity) -> str | None:
         """Return the reason to reject an unknown kind, if the configuration requires this."""
-        if not self._settings.reject_unknown or self._addressing.known(identity.api_version, identity.kind):
+        if not self._settings.reject_unknown or self._addressing.find_kind(
+            identity.api_version, identity.kind
+        ):
             return None
         return (
             f"the cluster does not serve the kind {identity.kind} of {identity.api_version}, and the "

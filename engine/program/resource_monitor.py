@@ -23,7 +23,7 @@ from engine.deployment.default_providers import Package
 from engine.deployment.hooks import Hooks
 from engine.deployment.invokes import Invokes
 from engine.deployment.operation_context import Run, StepFailed, Stopped
-from engine.deployment.registration import Answer, Registrar
+from engine.deployment.registration import Registrar, RegistrationResult
 from engine.deployment.remote_components import Components
 from engine.deployment.resource_options import Goal
 from engine.deployment.transforms import InvokeGoal, Transforms
@@ -83,7 +83,7 @@ class MonitorError(grpc.RpcError):  # type: ignore[misc]
 class Monitor:
     """Serves one run of a program.
 
-    `finish` carries out the deletions after the program has ended without an error.
+    `finish` runs the deletions after the program has ended without an error.
     """
 
     def __init__(
@@ -99,7 +99,7 @@ class Monitor:
         self.stack_outputs: Properties | None = None
         """The program's exports; None if the program ended before it exported them."""
         self.completed = False
-        """Whether the program ended without an error and every step was carried out."""
+        """Whether the program ended without an error and every step ran."""
         self._run = run
         self._registrar = registrar
         self._components = components
@@ -123,19 +123,19 @@ class Monitor:
         )
 
     def RegisterResource(self, request: resource_pb2.RegisterResourceRequest) -> RegisterResponse:
-        """Bring one resource to its wanted state. Returns when that is done.
+        """Bring one resource to its desired state. Returns when that is done.
 
         Returns the SDK's own stand-in for the response message.
         """
-        with self._answering():
+        with self._grpc_errors():
             goal = resource_options.from_request(request)
             if request.remote:
                 return self._construct(goal)
-            return self._registered(self._registrar.register(self._registrar.prepared(goal)))
+            return self._register_response(self._registrar.register(self._registrar.prepare(goal)))
 
     def ReadResource(self, request: resource_pb2.ReadResourceRequest) -> resource_pb2.ReadResourceResponse:
         """Read one resource that this stack does not manage."""
-        with self._answering():
+        with self._grpc_errors():
             goal = Goal(
                 type=request.type,
                 name=request.name,
@@ -149,31 +149,31 @@ class Monitor:
                 dependencies=tuple(sorted(request.dependencies)),
                 additional_secret_outputs=tuple(request.additionalSecretOutputs),
             )
-            answer = self._registrar.read(goal, "" if request.id in UNKNOWN_TEXTS else request.id)
-            state = answer.state
+            registration = self._registrar.read(goal, "" if request.id in UNKNOWN_TEXTS else request.id)
+            state = registration.state
             return resource_pb2.ReadResourceResponse(
                 urn=state.urn,
                 id=state.id,
                 properties=wire.to_struct(state.outputs),
-                result=resource_pb2.FAIL if answer.failed else resource_pb2.SUCCESS,
-                unknown=not (state.id or answer.failed),
+                result=resource_pb2.FAIL if registration.failed else resource_pb2.SUCCESS,
+                unknown=not (state.id or registration.failed),
             )
 
     def RegisterResourceOutputs(
         self, request: resource_pb2.RegisterResourceOutputsRequest
     ) -> empty_pb2.Empty:
-        """Record the outputs of a component. Those of the stack are held until the end."""
-        with self._answering():
+        """Record the outputs of a component. The stack's outputs are recorded at the end."""
+        with self._grpc_errors():
             outputs = wire.from_struct(request.outputs)
             if request.urn == self._stack_urn:
                 self.stack_outputs = outputs
             else:
-                self._component_outputs(request.urn, outputs)
+                self._record_component_outputs(request.urn, outputs)
             return empty_pb2.Empty()
 
     def Invoke(self, request: resource_pb2.ResourceInvokeRequest) -> resource_pb2.ResourceInvokeResponse:
         """Call a provider's function. The result is unknown if an argument is not known yet."""
-        with self._answering():
+        with self._grpc_errors():
             goal = InvokeGoal(
                 token=request.tok,
                 args=wire.from_struct(request.args),
@@ -184,19 +184,23 @@ class Monitor:
                 download_url=request.pluginDownloadURL,
             )
             with _provider_errors():
-                answer = self._invokes.invoke(goal, request.dependsOn)
-            found = {} if answer.result is None else {"return": wire.to_struct(answer.result)}
+                invoke_result = self._invokes.invoke(goal, request.dependsOn)
+            return_field = (
+                {} if invoke_result.result is None else {"return": wire.to_struct(invoke_result.result)}
+            )
             failures = [
                 provider_pb2.CheckFailure(property=failure.property, reason=failure.reason)
-                for failure in answer.failures
+                for failure in invoke_result.failures
             ]
-            return resource_pb2.ResourceInvokeResponse(**found, failures=failures, unknown=answer.unknown)
+            return resource_pb2.ResourceInvokeResponse(
+                **return_field, failures=failures, unknown=invoke_result.unknown
+            )
 
     def ExistsResource(
         self, request: resource_pb2.ExistsResourceRequest
     ) -> resource_pb2.ExistsResourceResponse:
         """Return whether a resource exists, without recording anything."""
-        with self._answering():
+        with self._grpc_errors():
             goal = Goal(
                 type=request.type,
                 name=request.id,
@@ -215,8 +219,8 @@ class Monitor:
     def RegisterPackage(
         self, request: resource_pb2.RegisterPackageRequest
     ) -> resource_pb2.RegisterPackageResponse:
-        """Return a reference to a package. Parameterized packages are refused."""
-        with self._answering():
+        """Return a reference to a package. Parameterized packages are rejected."""
+        with self._grpc_errors():
             if request.HasField("parameterization") or request.HasField("extension"):
                 raise Unsupported(
                     f"package {request.name!r} is parameterized, which the embedded engine does not support; "
@@ -226,8 +230,8 @@ class Monitor:
             return resource_pb2.RegisterPackageResponse(ref=self._registrar.packages.register(package))
 
     def SignalAndWaitForShutdown(self, _: empty_pb2.Empty) -> empty_pb2.Empty:
-        """Note that the program ended without an error, and carry out the deletions."""
-        with self._answering():
+        """Run the deletions. The SDK calls this when the program has ended without an error."""
+        with self._grpc_errors():
             self._run.check()
             self._finish()
             self.completed = True
@@ -236,14 +240,14 @@ class Monitor:
     def SupportsFeature(
         self, request: resource_pb2.SupportsFeatureRequest
     ) -> resource_pb2.SupportsFeatureResponse:
-        """Answer old SDKs. The current one calls GetDeploymentInfo."""
+        """Report supported features to old SDKs. The current SDK calls GetDeploymentInfo."""
         return resource_pb2.SupportsFeatureResponse(
             hasSupport=request.id in ("secrets", "resourceReferences")
         )
 
     def Call(self, request: resource_pb2.ResourceCallRequest) -> NoReturn:
-        """Refuse methods of remote components."""
-        self._refuse(f"the call of the component method {request.tok}")
+        """Reject method calls on remote components."""
+        self._reject(f"the call of the component method {request.tok}")
 
     # The SDK calls these four on the thread of its event loop, so they must not block.
 
@@ -259,26 +263,26 @@ class Monitor:
 
     def RegisterResourceHook(self, request: resource_pb2.RegisterResourceHookRequest) -> empty_pb2.Empty:
         """Register a hook that runs before or after steps."""
-        with self._answering():
+        with self._grpc_errors():
             self._hooks.register(request)
             return _EMPTY
 
     def RegisterErrorHook(self, request: resource_pb2.RegisterErrorHookRequest) -> empty_pb2.Empty:
         """Register a hook that decides on retries."""
-        with self._answering():
+        with self._grpc_errors():
             self._hooks.register_error(request)
             return _EMPTY
 
     def _construct(self, goal: Goal) -> RegisterResponse:
         try:
-            made = self._components.construct(goal)
+            component = self._components.construct(goal)
         except StepFailed:
-            return self._registered(self._registrar.give_up(goal))
-        self._component_outputs(made.urn, made.outputs)
-        return _constructed(made)
+            return self._register_response(self._registrar.mark_failed(goal))
+        self._record_component_outputs(component.urn, component.outputs)
+        return _construct_response(component)
 
-    def _registered(self, answer: Answer) -> RegisterResponse:
-        state = answer.state
+    def _register_response(self, registration: RegistrationResult) -> RegisterResponse:
+        state = registration.state
         if state.type == STACK_TYPE:
             self._stack_urn = state.urn
         outputs = state.outputs if state.custom else {}
@@ -287,11 +291,11 @@ class Monitor:
             id=state.id,
             object=wire.to_struct(outputs),
             propertyDependencies=None,
-            result=resource_pb2.FAIL if answer.failed else resource_pb2.SUCCESS,
-            unknown=answer.unknown,
+            result=resource_pb2.FAIL if registration.failed else resource_pb2.SUCCESS,
+            unknown=registration.unknown,
         )
 
-    def _component_outputs(self, urn: str, outputs: Properties) -> None:
+    def _record_component_outputs(self, urn: str, outputs: Properties) -> None:
         state = self._run.journal.new(urn)
         if state is None and urn not in self._registrar.claimed:
             raise ProviderError(f"outputs were registered for {urn}, which is not registered")
@@ -300,16 +304,16 @@ class Monitor:
             self._hooks.component_done(state)
             self._run.events.outputs(state)
 
-    def _refuse(self, what: str) -> NoReturn:
-        with self._answering():
+    def _reject(self, feature: str) -> NoReturn:
+        with self._grpc_errors():
             raise Unsupported(
-                f"the program uses {what}, which the embedded engine does not support; remove it, or run "
+                f"the program uses {feature}, which the embedded engine does not support; remove it, or run "
                 "the stack with Pulumi's own engine"
             )
         raise AssertionError
 
     @contextlib.contextmanager
-    def _answering(self) -> Iterator[None]:
+    def _grpc_errors(self) -> Iterator[None]:
         """Turn errors into gRPC errors for the SDK. Each error is recorded and ends the program."""
         try:
             yield
@@ -317,7 +321,7 @@ class Monitor:
             raise
         except Stopped as stopped:
             raise MonitorError(grpc.StatusCode.UNAVAILABLE, "the engine is shutting down") from stopped
-        # Every request needs an answer, and every error must be reported.
+        # Every request needs a response, and every error must be reported.
         except Exception as error:
             self._run.fail(str(error) or repr(error), cause=error)
             raise MonitorError(grpc.StatusCode.UNAVAILABLE, "the engine is shutting down") from error
@@ -352,7 +356,7 @@ class LogSink:
         return _EMPTY
 
 
-def _constructed(component: Constructed) -> RegisterResponse:
+def _construct_response(component: Constructed) -> RegisterResponse:
     return RegisterResponse(
         urn=component.urn,
         id="",

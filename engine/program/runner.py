@@ -65,7 +65,7 @@ def execute(
     Raises the program's own exception, or CancelledError if the run was cancelled. Returns or raises only
     after every running step is done.
     """
-    _refuse_running_loop()
+    _reject_running_loop()
     ROOT.set(None)
     configure(
         Settings(
@@ -85,7 +85,7 @@ def execute(
     loop.set_exception_handler(_log_unobserved)
     callbacks.open_runs(monitor, loop, executor)
     main = loop.create_task(run_in_stack(program))  # type: ignore[arg-type]
-    keeper = loop.create_task(_keep_recorded(run, workers))
+    flush_task = loop.create_task(_flush_periodically(run, workers))
 
     def interrupt() -> None:
         with contextlib.suppress(RuntimeError):  # the program and its loop have ended meanwhile
@@ -97,12 +97,12 @@ def execute(
     finally:
         _finish_steps(loop, executor, workers, callbacks)
         callbacks.close()
-        keeper.cancel()
+        flush_task.cancel()
         _cancel_tasks(loop)
         loop.close()
 
 
-def _refuse_running_loop() -> None:
+def _reject_running_loop() -> None:
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -113,7 +113,7 @@ def _refuse_running_loop() -> None:
     )
 
 
-async def _keep_recorded(run: Run, workers: Workers) -> None:
+async def _flush_periodically(run: Run, workers: Workers) -> None:
     """Write the journal regularly while the program runs. Cancelling it waits for a write in progress."""
     while True:
         await asyncio.sleep(journal.FLUSH_SECONDS)
@@ -131,8 +131,8 @@ def _finish_steps(
     """
     if not callbacks.used and executor.ends_within(journal.FLUSH_SECONDS):
         return
-    with workers.executor(1) as waiting:
-        loop.run_until_complete(asyncio.wrap_future(waiting.submit(executor.shutdown), loop=loop))
+    with workers.executor(1) as shutdown_executor:
+        loop.run_until_complete(asyncio.wrap_future(shutdown_executor.submit(executor.shutdown), loop=loop))
 
 
 def _cancel_tasks(loop: asyncio.AbstractEventLoop) -> None:

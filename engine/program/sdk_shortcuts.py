@@ -1,8 +1,8 @@
-"""Shortcuts past work that the Pulumi SDK does for every resource and that this engine does not need.
+"""Shortcuts that skip per-resource work in the Pulumi SDK that this engine does not need.
 
-They halve the CPU time of an update of 300 resources. Each shortcut returns the SDK's own result. Before
-pinning another release of the SDK, read it for changes in the functions that are replaced here: tests compare
-each one with the SDK's.
+They halve the CPU time of an update of 300 resources. Each shortcut returns the same result as the SDK.
+Before you pin another SDK release, check it for changes in the functions that are replaced here. Tests
+compare each shortcut with the SDK's function.
 """
 
 import asyncio
@@ -38,10 +38,10 @@ def _omit_stack_traces(monitor_type: type) -> None:
     original = getattr(resource, "_get_stack_trace", None)
     if original is None:
         return
-    nothing = source_pb2.StackTrace()
+    empty_trace = source_pb2.StackTrace()
 
     def get_stack_trace() -> source_pb2.StackTrace:
-        return nothing if isinstance(settings.get_monitor(), monitor_type) else original()
+        return empty_trace if isinstance(settings.get_monitor(), monitor_type) else original()
 
     resource._get_stack_trace = get_stack_trace
 
@@ -57,16 +57,16 @@ def contains_unknowns(val: Any) -> bool:
     if type(val) in _LEAVES:
         return False
     seen: set[int] = set()
-    left = [val]
-    while left:
-        item = left.pop()
+    to_visit = [val]
+    while to_visit:
+        item = to_visit.pop()
         if id(item) in seen:
             continue
         seen.add(id(item))
         if isinstance(item, dict):
-            left += [part for part in item.values() if type(part) not in _LEAVES]
+            to_visit += [part for part in item.values() if type(part) not in _LEAVES]
         elif isinstance(item, list):
-            left += [part for part in item if type(part) not in _LEAVES]
+            to_visit += [part for part in item if type(part) not in _LEAVES]
         elif is_unknown(item):
             return True
     return False
@@ -78,20 +78,20 @@ def _wait_for_all_at_once(monitor_type: type) -> None:
 
     async def wait_for_rpcs(await_all_outstanding_tasks: bool = True) -> None:
         if await_all_outstanding_tasks and isinstance(settings.get_monitor(), monitor_type):
-            await _settle()
+            await _wait_for_pending()
         await original(await_all_outstanding_tasks)
 
     stack.wait_for_rpcs = wait_for_rpcs
 
 
-async def _settle() -> None:
+async def _wait_for_pending() -> None:
     """Return when no output and no call of the program is pending, or as soon as one has failed."""
     calls = settings._get_rpc_manager().rpcs
     while True:
         with settings.SETTINGS.lock:
-            known = {*settings.SETTINGS.outputs, *calls}
-        pending = {future for future in known if not future.done()}
-        if not pending or any(map(_failed, known - pending)):
+            all_futures = {*settings.SETTINGS.outputs, *calls}
+        pending = {future for future in all_futures if not future.done()}
+        if not pending or any(map(_failed, all_futures - pending)):
             return
         await asyncio.wait(pending, return_when=asyncio.FIRST_EXCEPTION)
 

@@ -49,24 +49,30 @@ def changes(metadata: Mapping[str, Any]) -> list[Change]:
     if detailed:
         return [_detail(path, item, old, new) for path, item in detailed.items()]
     before, after = old.get("inputs") or {}, new.get("inputs") or {}
-    named = [str(key).split(".")[0].split("[")[0] for key in metadata.get("diffs") or ()]
-    keys = list(dict.fromkeys(named)) or list(dict.fromkeys([*before, *after]))
-    found: list[Change] = []
+    reported_keys = [str(key).split(".")[0].split("[")[0] for key in metadata.get("diffs") or ()]
+    keys = list(dict.fromkeys(reported_keys)) or list(dict.fromkeys([*before, *after]))
+    result: list[Change] = []
     for key in keys:
-        inner = list(_compared(key, before.get(key, ABSENT), after.get(key, ABSENT)))
+        nested_changes = list(_compare(key, before.get(key, ABSENT), after.get(key, ABSENT)))
         # A provider that names a property found a difference, maybe only in a masked value.
-        found += inner or ([Change(key, before.get(key, ABSENT), after.get(key, ABSENT))] if named else [])
-    forced = tuple(metadata.get("keys") or ())
-    return [Change(c.path, c.old, c.new, _under(c.path, forced)) for c in found]
+        result += nested_changes or (
+            [Change(key, before.get(key, ABSENT), after.get(key, ABSENT))] if reported_keys else []
+        )
+    replace_keys = tuple(metadata.get("keys") or ())
+    return [Change(c.path, c.old, c.new, _overlaps_any(c.path, replace_keys)) for c in result]
 
 
 def reason(metadata: Mapping[str, Any]) -> str:
     """Return why the resource is replaced. Empty if it is not replaced or there is no reason."""
     keys = [str(key) for key in metadata.get("keys") or ()]
-    named = [*map(str, metadata.get("diffs") or ()), *(metadata.get("detailedDiff") or {})]
-    own = [key for key in keys if key not in _REASONS or any(_under(path, (key,)) for path in named)]
-    texts = [f"{', '.join(own)} cannot be changed in place"] if own else []
-    return "; ".join([*texts, *(_REASONS[key] for key in keys if key not in own)])
+    changed_paths = [*map(str, metadata.get("diffs") or ()), *(metadata.get("detailedDiff") or {})]
+    property_keys = [
+        key
+        for key in keys
+        if key not in _REASONS or any(_overlaps_any(path, (key,)) for path in changed_paths)
+    ]
+    texts = [f"{', '.join(property_keys)} cannot be changed in place"] if property_keys else []
+    return "; ".join([*texts, *(_REASONS[key] for key in keys if key not in property_keys)])
 
 
 def _detail(path: str, item: Mapping[str, Any], old: Mapping[str, Any], new: Mapping[str, Any]) -> Change:
@@ -81,13 +87,13 @@ def _detail(path: str, item: Mapping[str, Any], old: Mapping[str, Any], new: Map
 
 def _first(path: str, roots: Iterable[Any]) -> Any:
     for root in roots:
-        value = _at(root, steps_of(path))
+        value = _value_at(root, steps_of(path))
         if value is not ABSENT:
             return value
     return ABSENT
 
 
-def _at(value: Any, path: paths.Path) -> Any:
+def _value_at(value: Any, path: paths.Path) -> Any:
     for step in path:
         if isinstance(value, Mapping) and SIGNATURE in value:
             return value  # a secret: its content is never shown
@@ -95,21 +101,21 @@ def _at(value: Any, path: paths.Path) -> Any:
     return value
 
 
-def _compared(path: str, old: Any, new: Any) -> Iterator[Change]:
+def _compare(path: str, old: Any, new: Any) -> Iterator[Change]:
     if _is_object(old) and _is_object(new):
         for key in dict.fromkeys([*old, *new]):
             if not str(key).startswith("__"):
-                yield from _compared(_joined(path, key), old.get(key, ABSENT), new.get(key, ABSENT))
+                yield from _compare(_join_path(path, key), old.get(key, ABSENT), new.get(key, ABSENT))
     elif isinstance(old, list) and isinstance(new, list):
         for index in range(max(len(old), len(new))):
             before = old[index] if index < len(old) else ABSENT
             after = new[index] if index < len(new) else ABSENT
-            yield from _compared(f"{path}[{index}]", before, after)
+            yield from _compare(f"{path}[{index}]", before, after)
     elif old is ABSENT or new is ABSENT or old != new:
         yield Change(path, old, new)
 
 
-def _joined(path: str, key: str) -> str:
+def _join_path(path: str, key: str) -> str:
     return f"{path}.{key}" if not set(key) & set('.[]"') else f'{path}["{key}"]'
 
 
@@ -125,6 +131,6 @@ def steps_of(path: str) -> paths.Path:
         return (path,)
 
 
-def _under(path: str, keys: Iterable[str]) -> bool:
+def _overlaps_any(path: str, keys: Iterable[str]) -> bool:
     steps = steps_of(path)
     return any(paths.covers(steps_of(key), steps) or paths.covers(steps, steps_of(key)) for key in keys)

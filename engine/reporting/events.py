@@ -95,7 +95,7 @@ class Events:
         self._planning = planning
         self._hidden = hidden  # texts to mask in messages
         self._sequence = 0
-        self._held: dict[str, Step] = {}
+        self._deferred_steps: dict[str, Step] = {}
         self._closed = False
         self._started = time.monotonic()
         self._lock = threading.Lock()
@@ -119,13 +119,13 @@ class Events:
         if self._sink is None:
             return
         if silent or (self._planning and not step.state.custom):
-            self._held[step.urn] = step
+            self._deferred_steps[step.urn] = step
         if not silent:
             self._emit("resOutputsEvent", {"metadata": _metadata(step), "planning": self._planning})
 
     def outputs(self, state: ResourceState) -> None:
         """Report a component's outputs. In previews this is the second event of its step."""
-        step = self._held.pop(state.urn, None)
+        step = self._deferred_steps.pop(state.urn, None)
         if step is not None:
             body = {"metadata": _metadata(dataclasses.replace(step, new=state)), "planning": self._planning}
             self._emit("resOutputsEvent", body)
@@ -135,20 +135,20 @@ class Events:
         if self._sink is not None:
             self._emit("resOpFailedEvent", {"metadata": _metadata(step), "status": 0, "steps": 0})
 
-    def clean(self, message: str) -> str:
+    def mask_secrets(self, message: str) -> str:
         """Return the message with secret configuration values masked. Programs and tools may quote them."""
         return masking.masked(message, self._hidden) if self._hidden else message
 
     def diagnostic(self, message: str, *, severity: str, urn: str = "", ephemeral: bool = False) -> None:
         """Report a message to the user. `severity` is debug, info, info#err, warning or error."""
-        body = {"prefix": "", "message": self.clean(message), "color": "never", "severity": severity}
-        more = {"urn": urn} if urn else {}
-        self._emit("diagnosticEvent", {**more, **body, **({"ephemeral": True} if ephemeral else {})})
+        body = {"prefix": "", "message": self.mask_secrets(message), "color": "never", "severity": severity}
+        urn_field = {"urn": urn} if urn else {}
+        self._emit("diagnosticEvent", {**urn_field, **body, **({"ephemeral": True} if ephemeral else {})})
 
     def finish(self, *, result: str, unsure: bool) -> None:
         """End the stream. Later events are dropped.
 
-        `result` is succeeded or failed. `unsure` means that the outcome of a provider call is unknown.
+        `result` is succeeded or failed. `maybe_corrupt` means that the outcome of a provider call is unknown.
         """
         summary = {
             "maybeCorrupt": unsure,

@@ -1,7 +1,7 @@
 """Pulumi's checkpoint files as JSON documents: their versions, features and members.
 
-Unknown versions and features are refused, so that a file that cannot be read completely is never overwritten.
-`codec` decodes the values.
+Unknown versions and features are rejected, so that a file that cannot be read completely is never
+overwritten. `codec` decodes the values.
 """
 
 import json
@@ -18,10 +18,10 @@ UNMANAGED_FEATURES: Final = frozenset(
 """Features that are read and kept, but whose resources this engine cannot deploy."""
 
 FEATURES: Final = UNMANAGED_FEATURES | {"hooks", "replaceWith", "taint", "byteString"}
-"""Supported features of version 4. A state with another feature is refused."""
+"""Supported features of version 4. A state with any other feature is rejected."""
 
-_SPECIAL: Final = tuple(word.encode() for word in (SIGNATURE, *UNKNOWN_TEXTS))
-"""Byte strings of which a file with special values contains at least one."""
+_SPECIAL_MARKERS: Final = tuple(word.encode() for word in (SIGNATURE, *UNKNOWN_TEXTS))
+"""A file with special values contains at least one of these byte strings."""
 
 
 @dataclass(frozen=True)
@@ -90,7 +90,7 @@ def parse(data: bytes) -> Document:
 
     Raises CheckpointRefused for unsupported versions and features.
     """
-    return parse_document(loads(data), special=any(word in data for word in _SPECIAL))
+    return parse_document(loads(data), special=any(word in data for word in _SPECIAL_MARKERS))
 
 
 def parse_document(document: Any, *, special: bool = True) -> Document:
@@ -107,14 +107,16 @@ def parse_document(document: Any, *, special: bool = True) -> Document:
             f"the state uses {', '.join(unknown)}; this engine supports only these version 4 features: "
             f"{', '.join(sorted(FEATURES))}"
         )
-    holder = document.get("checkpoint")
-    latest = holder.get("latest") if isinstance(holder, dict) else document.get("deployment")
+    checkpoint_body = document.get("checkpoint")
+    latest = (
+        checkpoint_body.get("latest") if isinstance(checkpoint_body, dict) else document.get("deployment")
+    )
     if latest is not None and not isinstance(latest, dict):
         raise CheckpointRefused("the state's deployment is not a JSON object")
     return Document(latest, special, features)
 
 
-def refuse_unmanaged(document: Document) -> None:
+def reject_unmanaged(document: Document) -> None:
     """Raise Unsupported if the state holds resources that this engine cannot deploy."""
     if unmanaged := sorted(document.features & UNMANAGED_FEATURES):
         raise Unsupported(

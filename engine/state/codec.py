@@ -61,7 +61,7 @@ _ATTRIBUTES: Final = dict(_MEMBERS)
 _DROPPED: Final = frozenset({"aliases"})
 _REQUIRED: Final = ("urn", "custom", "type")
 _ZEROS: Final[tuple[Any, ...]] = (None, "", (), {}, False)
-_OWN_MEMBERS: Final = frozenset(
+_HANDLED_MEMBERS: Final = frozenset(
     {"manifest", "secrets_providers", "resources", "pending_operations", "metadata"}
 )
 
@@ -95,9 +95,9 @@ class Codec:
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise CheckpointRefused(f"the state has an unreadable value: {error!r}") from error
-        if verify and (broken := integrity.problem(resources)):
-            raise CheckpointRefused(f"the state failed the integrity check: {broken}")
-        extra = {key: item for key, item in latest.items() if key not in _OWN_MEMBERS}
+        if verify and (problem := integrity.problem(resources)):
+            raise CheckpointRefused(f"the state failed the integrity check: {problem}")
+        extra = {key: item for key, item in latest.items() if key not in _HANDLED_MEMBERS}
         return Snapshot(resources=resources, pending=pending, extra=extra)
 
     def encode(self, stack: str, snapshot: Snapshot) -> bytes:
@@ -126,19 +126,19 @@ class Codec:
             return secret(_Plain().value(json.loads(fields["plaintext"], parse_float=number)))
         ciphertext = fields["ciphertext"]
         plaintext = self._open(ciphertext)
-        found = secret(_Plain().value(json.loads(plaintext, parse_float=number)))
-        self._remember(found, plaintext, ciphertext)
-        return found
+        decoded = secret(_Plain().value(json.loads(plaintext, parse_float=number)))
+        self._remember(decoded, plaintext, ciphertext)
+        return decoded
 
     def _open(self, ciphertext: str) -> str:
         return self._secrets.decrypt(ciphertext)
 
     def _seal(self, value: Secret) -> dict[str, str]:
-        known = self._ciphertexts.get(id(value))
-        if known is None:
+        cached = self._ciphertexts.get(id(value))
+        if cached is None:
             plaintext = _dump(value.value, _Plain().leaf)
-            known = self._remember(value, plaintext, self._secrets.encrypt(plaintext))
-        return {SIGNATURE: SECRET, "ciphertext": known[1]}
+            cached = self._remember(value, plaintext, self._secrets.encrypt(plaintext))
+        return {SIGNATURE: SECRET, "ciphertext": cached[1]}
 
     def _remember(self, value: Secret, plaintext: str, ciphertext: str) -> tuple[Secret, str]:
         self._ciphertexts[id(value)] = (value, ciphertext)
@@ -159,7 +159,7 @@ class Codec:
                 if name not in _DROPPED:
                     extra[name] = item
             elif item is not None:
-                known[attribute] = integrity.checked(attribute, item)
+                known[attribute] = integrity.validate_attribute(attribute, item)
         for name in ("inputs", "outputs", "replacement_trigger"):
             if name in known:
                 known[name] = transform(known[name])

@@ -22,20 +22,20 @@ Document = dict[str, Any]
 
 ITERATIONS: Final = 1_000_000
 _VERIFIER: Final = "pulumi"
-_WRONG: Final = (
+_INCORRECT_PASSPHRASE: Final = (
     "incorrect passphrase: it does not decrypt the stack's secrets; use the one the stack was created with"
 )
 _keys: Final[dict[tuple[str, bytes], AESGCM]] = {}
-_deriving: Final = threading.Lock()
+_derivation_lock: Final = threading.Lock()
 
 
 def cipher_for(passphrase: str, salt: bytes) -> AESGCM:
     """Return the cipher for a passphrase and an 8-byte salt. Derives each key once per process."""
-    known = _keys.get((passphrase, salt))
-    if known is not None:
-        return known
+    cached = _keys.get((passphrase, salt))
+    if cached is not None:
+        return cached
     # One at a time: threads that need the same key must not each derive it.
-    with _deriving:
+    with _derivation_lock:
         if (passphrase, salt) not in _keys:
             _keys[passphrase, salt] = AESGCM(derive(passphrase, salt))
         return _keys[passphrase, salt]
@@ -63,7 +63,7 @@ def decrypt(cipher: AESGCM, token: str) -> str:
     try:
         return cipher.decrypt(_decode(parts[1]), _decode(parts[2]), None).decode()
     except InvalidTag as error:
-        raise IncorrectPassphrase(_WRONG) from error
+        raise IncorrectPassphrase(_INCORRECT_PASSPHRASE) from error
     except (binascii.Error, ValueError) as error:
         raise CheckpointRefused(f"a secret in the state is corrupt: {error}") from error
 
@@ -92,7 +92,7 @@ def open_state(passphrase: str, state: str) -> AESGCM:
         raise CheckpointRefused(f"the salt of the state's secrets provider is corrupt: {error}") from error
     cipher = cipher_for(passphrase, salt)
     if decrypt(cipher, parts[2]) != _VERIFIER:
-        raise IncorrectPassphrase(_WRONG)
+        raise IncorrectPassphrase(_INCORRECT_PASSPHRASE)
     return cipher
 
 
@@ -113,19 +113,19 @@ class Secrets:
 
     def check(self) -> None:
         """Raise IncorrectPassphrase if the passphrase is wrong."""
-        self._opened()
+        self._get_cipher()
 
     def encrypt(self, text: str) -> str:
         """Encrypt a text. Adds a salt record if there is none."""
-        return encrypt(self._opened(), text)
+        return encrypt(self._get_cipher(), text)
 
     def decrypt(self, token: str) -> str:
         """Decrypt a text. Raises CheckpointRefused if the state has no secrets provider."""
         if self.state is None:
             raise CheckpointRefused("the state has secrets but no secrets provider to decrypt them")
-        return decrypt(self._opened(), token)
+        return decrypt(self._get_cipher(), token)
 
-    def _opened(self) -> AESGCM:
+    def _get_cipher(self) -> AESGCM:
         with self._lock:
             if self._cipher is None:
                 self.state = self.state or self._fresh()

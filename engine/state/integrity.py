@@ -15,18 +15,18 @@ def problem(resources: Iterable[ResourceState]) -> str | None:
     Every resource has a URN and a type. Components have no id. References point to earlier resources, and
     provider references have the recorded id. Each URN has at most one live resource.
     """
-    alive: set[str] = set()
+    live_urns: set[str] = set()
     seen: set[str] = set()
     provider_ids: set[str] = set()
     for state in resources:
-        found = _own_problem(state) or _dangling(state, seen, provider_ids)
-        if found is None and not state.delete and state.urn in alive:
-            found = "is recorded twice without being marked for deletion"
-        if found is not None:
-            return f"resource {state.urn or '(without URN)'} {found}"
+        violation = _resource_problem(state) or _dangling_reference(state, seen, provider_ids)
+        if violation is None and not state.delete and state.urn in live_urns:
+            violation = "is recorded twice without being marked for deletion"
+        if violation is not None:
+            return f"resource {state.urn or '(without URN)'} {violation}"
         seen.add(state.urn)
         if not state.delete:
-            alive.add(state.urn)
+            live_urns.add(state.urn)
         if state.custom and is_provider_type(state.type):
             provider_ids.add(f"{state.urn}::{state.id}")
     return None
@@ -37,7 +37,7 @@ def magic(version: str) -> str:
     return hashlib.sha256(version.encode()).hexdigest() if version else ""
 
 
-def _own_problem(state: ResourceState) -> str | None:
+def _resource_problem(state: ResourceState) -> str | None:
     if not state.urn or not state.type:
         return "lacks its URN or its type"
     if not state.custom and state.id:
@@ -47,7 +47,7 @@ def _own_problem(state: ResourceState) -> str | None:
     return None
 
 
-def _dangling(state: ResourceState, seen: set[str], provider_ids: set[str]) -> str | None:
+def _dangling_reference(state: ResourceState, seen: set[str], provider_ids: set[str]) -> str | None:
     if state.provider and not state.pending_replacement and state.provider not in provider_ids:
         try:
             parse_reference(state.provider)
@@ -60,7 +60,7 @@ def _dangling(state: ResourceState, seen: set[str], provider_ids: set[str]) -> s
     return f"refers to {min(missing)}, which is not recorded before it" if missing else None
 
 
-def checked(attribute: str, value: Any) -> Any:
+def validate_attribute(attribute: str, value: Any) -> Any:
     """Return the value for an attribute of ResourceState. Raises TypeError if it has the wrong type.
 
     Lists become tuples if the attribute is a tuple.

@@ -50,8 +50,8 @@ class _Renamer:
                 state[name] = [self.urn(item) for item in state[name]]
         if state.get("propertyDependencies"):
             state["propertyDependencies"] = {
-                key: [self.urn(item) for item in found or ()]
-                for key, found in state["propertyDependencies"].items()
+                key: [self.urn(item) for item in dependency_urns or ()]
+                for key, dependency_urns in state["propertyDependencies"].items()
             }
         if state.get("provider"):
             urn, separator, id_ = state["provider"].rpartition("::")

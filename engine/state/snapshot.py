@@ -22,7 +22,7 @@ class ResourceState:
     id: str = ""
     """The provider's id. Empty for components."""
     delete: bool = False
-    """Whether this is the old half of a replacement, which is still to be deleted."""
+    """Whether the resource was replaced and is still to be deleted."""
     inputs: Properties = field(default_factory=dict)
     """Inputs as returned by the provider's check."""
     outputs: Properties = field(default_factory=dict)
@@ -57,7 +57,7 @@ class ResourceState:
     view_of: str = ""
     """URN of the resource of which this one is a view."""
     resource_hooks: Mapping[str, list[str]] = field(default_factory=dict)
-    """Names of hooks by the time when they run, such as `AfterCreate`."""
+    """Names of hooks by hook type, such as `AfterCreate`."""
     extra: Mapping[str, Any] = field(default_factory=dict)
     """Members that this engine keeps but does not use, such as `sourcePosition`."""
     encoded: str | None = field(default=None, init=False, compare=False, repr=False)
@@ -65,12 +65,12 @@ class ResourceState:
 
     def needs(self) -> set[str]:
         """Return the URNs of the resources that this one needs as long as it exists."""
-        found = {*self.dependencies, *self.replace_with, self.parent, self.deleted_with}
+        dependency_urns = {*self.dependencies, *self.replace_with, self.parent, self.deleted_with}
         for urns in self.property_dependencies.values():
-            found.update(urns)
-        found.add(self.provider.rpartition("::")[0])
-        found.discard("")
-        return found
+            dependency_urns.update(urns)
+        dependency_urns.add(self.provider.rpartition("::")[0])
+        dependency_urns.discard("")
+        return dependency_urns
 
 
 if TYPE_CHECKING:

@@ -127,7 +127,7 @@ def test_a_program_that_is_stuck_in_its_own_code_is_left_behind(
     release: threading.Event,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("engine.cancellation.PATIENCE_SECONDS", 0.1)
+    monkeypatch.setattr("engine.cancellation.GRACE_SECONDS", 0.1)
     engine.up(stack, lambda: None)
     stuck = threading.Event()
 

@@ -27,7 +27,7 @@ Member = tuple[str, bytes]
 
 _TARS: Final = (".tar", ".tgz", ".tar.gz")
 _ZIPS: Final = (".zip", ".jar")
-_BOOKKEEPING: Final = ".pulumi"
+_BOOKKEEPING_NAME: Final = ".pulumi"
 """File that Pulumi leaves out of archives of folders."""
 
 
@@ -42,7 +42,7 @@ def with_hash(value: AssetOrArchive) -> AssetOrArchive:
         content = _bytes(value) if isinstance(value, Asset) else _archive(value)
     except (OSError, tarfile.TarError, zipfile.BadZipFile) as error:
         raise ValueError(
-            f"cannot read the {type(value).__name__.lower()} at {_place(value)}: {error}"
+            f"cannot read the {type(value).__name__.lower()} at {_location(value)}: {error}"
         ) from error
     return dataclasses.replace(value, hash=hashlib.sha256(content).hexdigest())
 
@@ -74,28 +74,28 @@ def _members(archive: Archive) -> Iterator[Member]:
                 # Joining paths would drop the prefix of a member whose name begins with "/".
                 yield from ((posixpath.normpath(f"{name}/{inner}"), data) for inner, data in _members(member))
     elif path.name.endswith(_TARS):
-        yield from _of_tar(path)
+        yield from _tar_members(path)
     elif path.name.endswith(_ZIPS):
-        yield from _of_zip(path)
+        yield from _zip_members(path)
     elif path.is_dir():
-        yield from _of_folder(path, "")
+        yield from _folder_members(path, "")
     else:
         raise ValueError(f"{str(path)!r} is neither a recognized archive type nor a directory")
 
 
-def _of_folder(folder: Path, prefix: str) -> Iterator[Member]:
+def _folder_members(folder: Path, prefix: str) -> Iterator[Member]:
     for name in sorted(os.listdir(folder)):
         path = folder / name
-        if name == _BOOKKEEPING:
+        if name == _BOOKKEEPING_NAME:
             continue
         if path.is_dir():
             if not path.is_symlink():
-                yield from _of_folder(path, f"{prefix}{name}/")
+                yield from _folder_members(path, f"{prefix}{name}/")
         else:
             yield f"{prefix}{name}", path.read_bytes()
 
 
-def _of_tar(path: Path) -> Iterator[Member]:
+def _tar_members(path: Path) -> Iterator[Member]:
     with tarfile.open(path) as stream:
         for member in stream:
             file = stream.extractfile(member) if member.isreg() else None
@@ -103,7 +103,7 @@ def _of_tar(path: Path) -> Iterator[Member]:
                 yield posixpath.normpath(member.name), file.read()
 
 
-def _of_zip(path: Path) -> Iterator[Member]:
+def _zip_members(path: Path) -> Iterator[Member]:
     with zipfile.ZipFile(io.BytesIO(path.read_bytes())) as stream:
         for entry in stream.infolist():
             if not entry.is_dir():
@@ -123,5 +123,5 @@ def _path(value: Asset | Archive) -> Path | None:
     return Path(value.path) if value.path else None
 
 
-def _place(value: Asset | Archive) -> str:
+def _location(value: Asset | Archive) -> str:
     return repr(value.path or value.uri)

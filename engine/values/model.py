@@ -104,7 +104,8 @@ def _any_part(value: Any, test: Callable[[Any], bool]) -> bool:
 
 def same(left: Any, right: Any) -> bool:
     """Return whether two values are equal in JSON: `1` equals `1.0` but not `true`."""
-    # Python's == runs in C and decides nearly every "no". Only True == 1 has to be ruled out afterwards.
+    # Python's == runs in C and detects nearly every difference. Only True == 1 has to be ruled out
+    # afterwards.
     return bool(left == right) and (left is right or _same_kinds(left, right))
 
 

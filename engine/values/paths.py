@@ -32,7 +32,7 @@ def parse(text: str) -> Path:
 def covers(path: Path, other: Path) -> bool:
     """Return whether `other` equals `path` or is below it."""
     return len(path) <= len(other) and all(
-        step in (WILDCARD, found) for step, found in zip(path, other, strict=False)
+        step in (WILDCARD, other_step) for step, other_step in zip(path, other, strict=False)
     )
 
 
@@ -70,7 +70,7 @@ def _reset(new: Any, old: Any, path: Path) -> Any:
     if not path:
         return old
     if isinstance(new, Secret) or isinstance(old, Secret):
-        inside = _reset(_bare(new), _bare(old), path)
+        inside = _reset(_unwrap_once(new), _unwrap_once(old), path)
         return Secret(inside) if isinstance(new, Secret) else inside
     if isinstance(new, dict) and isinstance(old, dict):
         return _reset_object(new, old, path)
@@ -101,5 +101,5 @@ def _reset_list(new: list[Any], old: list[Any], path: Path) -> list[Any]:
     return result
 
 
-def _bare(value: Any) -> Any:
+def _unwrap_once(value: Any) -> Any:
     return value.value if isinstance(value, Secret) else value

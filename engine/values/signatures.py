@@ -34,7 +34,7 @@ UNKNOWN_TEXTS: Final = frozenset(
     }
 )
 
-_HASH_OF_NOTHING: Final = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+_EMPTY_SHA256: Final = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 
 def decode(kind: Any, fields: dict[str, Any]) -> Any:
@@ -55,9 +55,9 @@ def encode(value: Any) -> Any:
     if value is UNKNOWN:
         return UNKNOWN_TEXT
     if isinstance(value, Asset):
-        return {SIGNATURE: ASSET, **_present(value, "hash", "text", "path", "uri")}
+        return {SIGNATURE: ASSET, **_non_null_fields(value, "hash", "text", "path", "uri")}
     if isinstance(value, Archive):
-        return {SIGNATURE: ARCHIVE, **_present(value, "hash", "assets", "path", "uri")}
+        return {SIGNATURE: ARCHIVE, **_non_null_fields(value, "hash", "assets", "path", "uri")}
     if isinstance(value, ResourceReference):
         id_ = {} if value.id is None else {"id": value.id}
         return {SIGNATURE: RESOURCE, "urn": value.urn, **id_, "packageVersion": value.package_version}
@@ -86,26 +86,26 @@ def _decode_bytes(fields: dict[str, Any]) -> bytes:
 
 
 def _decode_asset(fields: dict[str, Any]) -> Asset:
-    found = _pick(fields, "hash", "text", "path", "uri")
-    if not found.keys() & {"text", "path", "uri"} and found.get("hash") == _HASH_OF_NOTHING:
-        found["text"] = ""  # Pulumi omits an empty text in states
-    return Asset(**_strings(found))
+    asset_fields = _pick(fields, "hash", "text", "path", "uri")
+    if not asset_fields.keys() & {"text", "path", "uri"} and asset_fields.get("hash") == _EMPTY_SHA256:
+        asset_fields["text"] = ""  # Pulumi omits an empty text in states
+    return Asset(**_strings(asset_fields))
 
 
 def _decode_archive(fields: dict[str, Any]) -> Archive:
-    found = _pick(fields, "hash", "assets", "path", "uri")
-    members = found.pop("assets", None)
+    archive_fields = _pick(fields, "hash", "assets", "path", "uri")
+    members = archive_fields.pop("assets", None)
     if members is not None and not (
         isinstance(members, dict) and all(isinstance(item, Asset | Archive) for item in members.values())
     ):
         raise ValueError("an archive has members that are neither assets nor archives")
-    return Archive(assets=members, **_strings(found))
+    return Archive(assets=members, **_strings(archive_fields))
 
 
 def _strings(fields: dict[str, Any]) -> dict[str, Any]:
-    wrong = [name for name, item in fields.items() if not isinstance(item, str)]
-    if wrong:
-        raise ValueError(f"the {wrong[0]} of an asset or archive is not a string")
+    invalid = [name for name, item in fields.items() if not isinstance(item, str)]
+    if invalid:
+        raise ValueError(f"the {invalid[0]} of an asset or archive is not a string")
     return fields
 
 
@@ -113,7 +113,7 @@ def _pick(fields: dict[str, Any], *names: str) -> dict[str, Any]:
     return {name: fields[name] for name in names if fields.get(name) is not None}
 
 
-def _present(value: Any, *names: str) -> dict[str, Any]:
+def _non_null_fields(value: Any, *names: str) -> dict[str, Any]:
     return {name: getattr(value, name) for name in names if getattr(value, name) is not None}
 
 

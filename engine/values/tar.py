@@ -35,8 +35,10 @@ def _headers(name: str, size: int) -> list[bytes]:
     folder, file = posixpath.split(name)
     record = _record(f"path={name}\n".encode())
     extended = posixpath.join(folder, "PaxHeaders.0", file)
-    described = _header(_ascii(extended)[:_NAME].rstrip("/"), len(record), kind=b"x", mode=0, device=b"")
-    return [described, _padded(record), _header(_ascii(name), size)]
+    extended_header = _header(
+        _ascii(extended)[:_NAME].rstrip("/"), len(record), kind=b"x", mode=0, device=b""
+    )
+    return [extended_header, _padded(record), _header(_ascii(name), size)]
 
 
 def _split(name: str) -> tuple[str, str] | None:

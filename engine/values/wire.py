@@ -10,7 +10,7 @@ from engine.values import signatures as specials
 from engine.values.model import UNKNOWN, Archive, Asset, Secret, secret
 from engine.values.signatures import OUTPUT, SECRET, SIGNATURE, UNKNOWN_TEXTS
 
-_EXACT = 2.0**53
+_MAX_EXACT_INTEGER = 2.0**53
 """Integral doubles below this limit are exact integers."""
 
 
@@ -72,7 +72,9 @@ def _from_fields(struct: struct_pb2.Struct, urns: set[str] | None) -> Any:
 
 
 def _number(number: float) -> int | float:
-    return int(number) if number.is_integer() and -_EXACT <= number <= _EXACT else number
+    return (
+        int(number) if number.is_integer() and -_MAX_EXACT_INTEGER <= number <= _MAX_EXACT_INTEGER else number
+    )
 
 
 def _put(target: struct_pb2.Value, value: Any) -> None:

@@ -15,7 +15,7 @@ from doctor import lost_functions, object_storage
 from doctor.stack import Stack
 from emulator.objectstore import ObjectStore
 from engine.cli import terminal
-from engine.cli.session import Given, Session
+from engine.cli.session import GlobalFlags, Session
 from state_storage import s3_contention
 from tests.automation.conftest import CODE, World
 from tests.automation.storage import over_s3
@@ -72,7 +72,7 @@ def test_a_stack_that_does_not_exist_yet_has_objects_and_the_cluster_of_its_file
     file = tmp_path / "Pulumi.local.yaml"
     file.write_text("config:\n  kubernetes:context: mine\n  knative-lambda:environment: local\n")
     talk = terminal.connect(os.environ, color="never", non_interactive=True)
-    stack = Stack(Session(ROOT, Given(stack="local", config_file=str(file)), os.environ, talk, {}))
+    stack = Stack(Session(ROOT, GlobalFlags(stack="local", config_file=str(file)), os.environ, talk, {}))
 
     assert stack.cluster().context == "mine"
     assert {"Broker", "Namespace"} <= {one["kind"] for one in stack.manifests()}
@@ -83,7 +83,7 @@ def test_the_services_settings_are_known_for_buckets_in_aws(tmp_path, monkeypatc
     file = tmp_path / "Pulumi.dev.yaml"
     file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
     talk = terminal.connect(os.environ, color="never", non_interactive=True)
-    stack = Stack(Session(ROOT, Given(stack="dev", config_file=str(file)), os.environ, talk, {}))
+    stack = Stack(Session(ROOT, GlobalFlags(stack="dev", config_file=str(file)), os.environ, talk, {}))
 
     settings = lost_functions.load_settings(stack.manifests())
 

@@ -17,39 +17,39 @@ def short(metadata: Mapping[str, Any]) -> str:
     signs: dict[str, str] = {}
     for change in changes(metadata):
         top = str(steps_of(change.path)[0])
-        whole = change.path == top
-        signs[top] = change.sign if whole and signs.get(top, change.sign) == change.sign else "~"
+        is_top_level = change.path == top
+        signs[top] = change.sign if is_top_level and signs.get(top, change.sign) == change.sign else "~"
     for name, sign in signs.items():
         groups[sign].append(name)
     return "".join(f"{sign}{','.join(sorted(names))}" for sign, names in groups.items() if names)
 
 
-def shown(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Return a value on one line: JSON, with short forms for secrets, unknown values and assets."""
     if isinstance(value, str):
         return "[unknown]" if value in UNKNOWN_TEXTS else json.dumps(value, ensure_ascii=False)
     if isinstance(value, Mapping):
         if SIGNATURE in value:
-            return _special(value)
-        inner = ", ".join(f"{key}: {shown(item)}" for key, item in value.items())
+            return _format_special_value(value)
+        inner = ", ".join(f"{key}: {format_value(item)}" for key, item in value.items())
         return f"{{{inner}}}"
     if isinstance(value, list):
-        return f"[{', '.join(map(shown, value))}]"
+        return f"[{', '.join(map(format_value, value))}]"
     return json.dumps(value)
 
 
 def lines(change: Change) -> list[str]:
     """Return the lines for a change, `path: old => new`. Long texts are shown as a line diff."""
     if change.old is ABSENT:
-        return [f"{change.path}: {shown(change.new)}"]
+        return [f"{change.path}: {format_value(change.new)}"]
     if change.new is ABSENT:
-        return [f"{change.path}: {shown(change.old)}"]
+        return [f"{change.path}: {format_value(change.old)}"]
     if _is_text(change.old) and _is_text(change.new):
         return [f"{change.path}:", *(f"    {line}" for line in _text_diff(change.old, change.new))]
-    return [f"{change.path}: {shown(change.old)} => {shown(change.new)}"]
+    return [f"{change.path}: {format_value(change.old)} => {format_value(change.new)}"]
 
 
-def _special(value: Mapping[str, Any]) -> str:
+def _format_special_value(value: Mapping[str, Any]) -> str:
     kind = value[SIGNATURE]
     if kind == SECRET:
         return MASK
@@ -64,5 +64,5 @@ def _is_text(value: Any) -> bool:
 
 
 def _text_diff(old: str, new: str) -> list[str]:
-    found = difflib.unified_diff(old.splitlines(), new.splitlines(), n=1, lineterm="")
-    return [line for line in found if not line.startswith(("---", "+++"))]
+    diff_lines = difflib.unified_diff(old.splitlines(), new.splitlines(), n=1, lineterm="")
+    return [line for line in diff_lines if not line.startswith(("---", "+++"))]

@@ -10,7 +10,7 @@ from engine.cli.display.step_labels import REPLACEMENT_PARTS
 from engine.reporting.events import Op
 from engine.state import urns
 
-_HARMLESS: Final = frozenset({Op.SAME.value, Op.READ.value, Op.REFRESH.value})
+_READ_ONLY_OPS: Final = frozenset({Op.SAME.value, Op.READ.value, Op.REFRESH.value})
 """Steps that change nothing and need no confirmation."""
 
 _CONTROL: Final = re.compile(
@@ -43,7 +43,10 @@ class Row:
     metadata: Metadata | None = None
     """Metadata of the last step. None if there were only messages."""
     why: Metadata | None = None
-    """Metadata of the step with the changes and reasons. For a replacement this is the whole, not a part."""
+    """Metadata of the step that has the changes and reasons.
+
+    For a replacement, this is the `replace` step.
+    """
     began: float | None = None
     ended: float | None = None
     failed: bool = False
@@ -55,13 +58,13 @@ class Row:
         return self.began is not None and self.ended is None
 
     @property
-    def lasting(self) -> list[Message]:
-        """Messages that are also shown at the end."""
+    def persistent_messages(self) -> list[Message]:
+        """Messages that are not ephemeral. They are also shown in the final report."""
         return [message for message in self.messages if not message.ephemeral]
 
     def count(self, severity: str) -> int:
-        """Return the number of lasting messages with a severity."""
-        return sum(message.severity == severity for message in self.lasting)
+        """Return the number of persistent messages with a severity."""
+        return sum(message.severity == severity for message in self.persistent_messages)
 
 
 @dataclass
@@ -137,35 +140,39 @@ class Board:
         """Process one event. Returns the row that it changed; None if it changed no visible one."""
         with self._lock:
             if "diagnosticEvent" in event:
-                return self._diagnostic(event["diagnosticEvent"])
+                return self._on_diagnostic(event["diagnosticEvent"])
             if "summaryEvent" in event:
                 body = event["summaryEvent"]
                 self.summary = Summary(
                     dict(body["resourceChanges"]), float(body["durationSeconds"]), body["result"]
                 )
-            for kind, take in (
-                ("resourcePreEvent", self._begun),
-                ("resOutputsEvent", self._ended),
-                ("resOpFailedEvent", self._failed),
+            for kind, handler in (
+                ("resourcePreEvent", self._on_step_started),
+                ("resOutputsEvent", self._on_step_finished),
+                ("resOpFailedEvent", self._on_step_failed),
             ):
-                if kind in event and not _hidden(event[kind]["metadata"]):
-                    return take(event[kind]["metadata"], now)
+                if kind in event and not _is_hidden(event[kind]["metadata"]):
+                    return handler(event[kind]["metadata"], now)
             return None
 
-    def _begun(self, metadata: Metadata, now: float) -> Row:
+    def _on_step_started(self, metadata: Metadata, now: float) -> Row:
         row = self._row(metadata["urn"], metadata)
         if not (metadata["op"] in REPLACEMENT_PARTS and row.op in REPLACEMENT_PARTS | {Op.REPLACE}):
             row.began = now
         row.ended = None
-        self._step(row, metadata)
+        self._record_step(row, metadata)
         self.steps.append(metadata)
-        if self._planned is not None and row.op not in _HARMLESS and (row.urn, row.op) not in self._planned:
+        if (
+            self._planned is not None
+            and row.op not in _READ_ONLY_OPS
+            and (row.urn, row.op) not in self._planned
+        ):
             row.messages.append(Message(f"this step was not in the preview: {row.op}", "warning"))
         return row
 
-    def _ended(self, metadata: Metadata, now: float) -> Row:
+    def _on_step_finished(self, metadata: Metadata, now: float) -> Row:
         row = self._row(metadata["urn"], metadata)
-        self._step(row, metadata)
+        self._record_step(row, metadata)
         row.ended = now
         for index in range(len(self.steps) - 1, -1, -1):
             if (self.steps[index]["urn"], self.steps[index]["op"]) == (row.urn, row.op):
@@ -175,20 +182,20 @@ class Board:
             self.steps.append(metadata)
         return row
 
-    def _failed(self, metadata: Metadata, now: float) -> Row:
+    def _on_step_failed(self, metadata: Metadata, now: float) -> Row:
         row = self._row(metadata["urn"], metadata)
-        self._step(row, metadata)
+        self._record_step(row, metadata)
         row.ended, row.failed = now, True
         return row
 
-    def _step(self, row: Row, metadata: Metadata) -> None:
+    def _record_step(self, row: Row, metadata: Metadata) -> None:
         row.op = metadata["op"]
         row.metadata = metadata
-        # The whole replacement has more information than its parts.
+        # The `replace` step has more information than its create and delete steps.
         if row.op not in REPLACEMENT_PARTS or row.why is None or row.why["op"] != Op.REPLACE:
             row.why = metadata
 
-    def _diagnostic(self, body: Mapping[str, Any]) -> Row | None:
+    def _on_diagnostic(self, body: Mapping[str, Any]) -> Row | None:
         row = self._row(body.get("urn") or self.stack_urn, {})
         ephemeral = bool(body.get("ephemeral"))
         text = _CONTROL.sub("", body["message"]).rstrip()
@@ -204,5 +211,5 @@ class Board:
         return self.rows[urn]
 
 
-def _hidden(metadata: Metadata) -> bool:
+def _is_hidden(metadata: Metadata) -> bool:
     return urns.is_default_provider(metadata["urn"])

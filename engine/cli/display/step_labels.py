@@ -8,7 +8,7 @@ from engine.reporting.events import Op
 
 
 @dataclass(frozen=True)
-class Wording:
+class StepLabels:
     """Names, sign and style for one kind of step."""
 
     sign: str
@@ -18,23 +18,23 @@ class Wording:
     done: str
     failed: str
     style: str
-    """A style of rich."""
+    """A `rich` style."""
 
 
-WORDS: Final[Mapping[str, Wording]] = {
-    Op.SAME: Wording("  ", "", "", "", "failed", "dim"),
-    Op.CREATE: Wording("+ ", "create", "creating", "created", "creating failed", "green"),
-    Op.UPDATE: Wording("~ ", "update", "updating", "updated", "updating failed", "yellow"),
-    Op.DELETE: Wording("- ", "delete", "deleting", "deleted", "deleting failed", "red"),
-    Op.REPLACE: Wording("+-", "replace", "replacing", "replaced", "replacing failed", "magenta"),
-    Op.CREATE_REPLACEMENT: Wording(
+STEP_LABELS: Final[Mapping[str, StepLabels]] = {
+    Op.SAME: StepLabels("  ", "", "", "", "failed", "dim"),
+    Op.CREATE: StepLabels("+ ", "create", "creating", "created", "creating failed", "green"),
+    Op.UPDATE: StepLabels("~ ", "update", "updating", "updated", "updating failed", "yellow"),
+    Op.DELETE: StepLabels("- ", "delete", "deleting", "deleted", "deleting failed", "red"),
+    Op.REPLACE: StepLabels("+-", "replace", "replacing", "replaced", "replacing failed", "magenta"),
+    Op.CREATE_REPLACEMENT: StepLabels(
         "++", "create replacement", "creating replacement", "created replacement", "creating failed", "green"
     ),
-    Op.DELETE_REPLACED: Wording(
+    Op.DELETE_REPLACED: StepLabels(
         "--", "delete original", "deleting original", "deleted original", "deleting failed", "red"
     ),
-    Op.READ: Wording("> ", "read", "reading", "read", "reading failed", "cyan"),
-    Op.READ_REPLACEMENT: Wording(
+    Op.READ: StepLabels("> ", "read", "reading", "read", "reading failed", "cyan"),
+    Op.READ_REPLACEMENT: StepLabels(
         ">>",
         "read for replacement",
         "reading for replacement",
@@ -42,13 +42,13 @@ WORDS: Final[Mapping[str, Wording]] = {
         "reading failed",
         "cyan",
     ),
-    Op.REFRESH: Wording("~ ", "refresh", "refreshing", "refreshed", "refreshing failed", "yellow"),
-    Op.DISCARD: Wording("< ", "discard", "discarding", "discarded", "discarding failed", "red"),
-    Op.DISCARD_REPLACED: Wording(
+    Op.REFRESH: StepLabels("~ ", "refresh", "refreshing", "refreshed", "refreshing failed", "yellow"),
+    Op.DISCARD: StepLabels("< ", "discard", "discarding", "discarded", "discarding failed", "red"),
+    Op.DISCARD_REPLACED: StepLabels(
         "<<", "discard original", "discarding original", "discarded original", "discarding failed", "magenta"
     ),
-    "import": Wording("= ", "import", "importing", "imported", "importing failed", "cyan"),
-    "import-replacement": Wording(
+    "import": StepLabels("= ", "import", "importing", "imported", "importing failed", "cyan"),
+    "import-replacement": StepLabels(
         "=>",
         "import replacement",
         "importing replacement",
@@ -56,7 +56,7 @@ WORDS: Final[Mapping[str, Wording]] = {
         "importing failed",
         "cyan",
     ),
-    Op.REMOVE_PENDING_REPLACE: Wording("~ ", "", "", "", "", "dim"),
+    Op.REMOVE_PENDING_REPLACE: StepLabels("~ ", "", "", "", "", "dim"),
 }
 
 REPLACEMENT_PARTS: Final = frozenset(
@@ -70,20 +70,20 @@ REPLACEMENT_PARTS: Final = frozenset(
 )
 """Steps of a replacement. They are shown as one `replace` without --show-replacement-steps."""
 
-_SUMMARY: Final = ("create", "update", "delete", "replace", "refresh", "discard", "import")
+_SUMMARY_ORDER: Final = ("create", "update", "delete", "replace", "refresh", "discard", "import")
 """Kinds of steps that count as changes, in the order of the summary."""
 
 
-def wording(op: str) -> Wording:
-    """Return the wording for a kind of step. An unknown kind uses its own name."""
-    known = WORDS.get(op)
-    return known or Wording("? ", op, op, op, f"{op} failed", "default")
+def labels_for(op: str) -> StepLabels:
+    """Return the labels for a kind of step. An unknown kind uses its own name."""
+    labels = STEP_LABELS.get(op)
+    return labels or StepLabels("? ", op, op, op, f"{op} failed", "default")
 
 
 def changes_in_order(counts: Mapping[str, int]) -> list[tuple[str, int]]:
     """Return the counts in the order of the summary, without zeros, sames and reads."""
     unchanged = {Op.SAME.value, Op.READ.value}
-    order = [*_SUMMARY, *(op for op in counts if op not in _SUMMARY and op not in unchanged)]
+    order = [*_SUMMARY_ORDER, *(op for op in counts if op not in _SUMMARY_ORDER and op not in unchanged)]
     return [(op, counts[op]) for op in order if counts.get(op)]
 
 

@@ -7,43 +7,43 @@ from rich.text import Text
 
 from engine.cli.display import diff
 from engine.cli.display.rows import Board, Metadata
-from engine.cli.display.step_labels import REPLACEMENT_PARTS, changes_in_order, plural, wording
-from engine.cli.display.tree import Choices
+from engine.cli.display.step_labels import REPLACEMENT_PARTS, changes_in_order, labels_for, plural
+from engine.cli.display.tree import DisplayOptions
 from engine.cli.times import duration
 from engine.reporting.differences import Change, changes, reason
 from engine.reporting.events import Op
 from engine.state.urns import STACK_TYPE
 from engine.values.paths import ABSENT
 
-_HEAD = "bold magenta"
+_HEADING_STYLE = "bold magenta"
 
 
-def ending(board: Board, choices: Choices, *, outputs: bool) -> list[Text]:
+def final_report(board: Board, choices: DisplayOptions, *, outputs: bool) -> list[Text]:
     """Return the report. `outputs` adds the stack's outputs."""
-    found = diagnostics(board, choices)
+    lines = diagnostics(board, choices)
     if outputs:
-        found += output_lines(board)
-    return found + summary(board)
+        lines += output_lines(board)
+    return lines + summary(board)
 
 
-def diagnostics(board: Board, choices: Choices) -> list[Text]:
+def diagnostics(board: Board, choices: DisplayOptions) -> list[Text]:
     """Return all messages, grouped by resource."""
-    found: list[Text] = []
+    lines: list[Text] = []
     for row in board:
-        said = [m for m in row.lasting if (m.severity != "debug" or choices.debug) and m.text]
-        if not said:
+        messages = [m for m in row.persistent_messages if (m.severity != "debug" or choices.debug) and m.text]
+        if not messages:
             continue
-        found.append(
+        lines.append(
             Text(f"  {row.urn if choices.urns else f'{row.type} ({row.name})'}:", style="bright_blue")
         )
-        for message in said:
-            found += _message_lines(message.text, message.severity)
-        found.append(Text())
-    return [Text("Diagnostics:", style=_HEAD), *found] if found else []
+        for message in messages:
+            lines += _message_lines(message.text, message.severity)
+        lines.append(Text())
+    return [Text("Diagnostics:", style=_HEADING_STYLE), *lines] if lines else []
 
 
 def output_lines(board: Board) -> list[Text]:
-    """Return the stack's outputs with their changes. In a preview only the changed ones."""
+    """Return the stack's outputs with their changes. A preview shows only the changed outputs."""
     new, old = board.outputs, board.old_outputs
     if new is None:
         return []
@@ -51,10 +51,10 @@ def output_lines(board: Board) -> list[Text]:
     if not names:
         return []
     width = max(map(len, names))
-    found = [
+    lines = [
         _output(name.ljust(width), old.get(name, ABSENT), new.get(name, ABSENT), board) for name in names
     ]
-    return [Text("Outputs:", style=_HEAD), *found, Text()]
+    return [Text("Outputs:", style=_HEADING_STYLE), *lines, Text()]
 
 
 def summary(board: Board) -> list[Text]:
@@ -62,36 +62,39 @@ def summary(board: Board) -> list[Text]:
     if board.summary is None:
         return []
     ordered = changes_in_order(board.summary.changes)
-    found = [Text("Resources:", style=_HEAD)]
+    lines = [Text("Resources:", style=_HEADING_STYLE)]
     for op, count in ordered:
-        words = wording(op)
-        text = f"{count} to {op}" if board.preview else f"{count} {words.done}"
-        found.append(Text(f"    {words.sign.strip()} {text}", style=words.style))
+        labels = labels_for(op)
+        text = f"{count} to {op}" if board.preview else f"{count} {labels.done}"
+        lines.append(Text(f"    {labels.sign.strip()} {text}", style=labels.style))
     pieces = [plural(sum(count for _, count in ordered), "change")] if len(ordered) > 1 else []
     same = board.summary.changes.get(Op.SAME, 0)
     pieces += [f"{same} unchanged"] if same else []
-    found += [Text(f"    {'. '.join(pieces)}")] if pieces else []
-    found += [Text(f"    {board.errors} errored", style="red")] if board.errors else []
+    lines += [Text(f"    {'. '.join(pieces)}")] if pieces else []
+    lines += [Text(f"    {board.errors} errored", style="red")] if board.errors else []
     if not board.preview:
-        found += [
+        lines += [
             Text(),
-            Text("Duration: ", style=_HEAD).append(duration(board.summary.seconds), style="default"),
+            Text("Duration: ", style=_HEADING_STYLE).append(duration(board.summary.seconds), style="default"),
         ]
-    return [*found, Text()]
+    return [*lines, Text()]
 
 
-def differences(board: Board, choices: Choices) -> list[Text]:
+def differences(board: Board, choices: DisplayOptions) -> list[Text]:
     """Return every step with its properties, old and new, and the reason for a replacement."""
-    found: list[Text] = []
+    lines: list[Text] = []
     for step in board.steps:
         if _in_diff(step, choices):
-            found += _step_lines(step, _depth(board, step))
-    return found
+            lines += _step_lines(step, _depth(board, step))
+    return lines
 
 
-def configuration(shown: Mapping[str, str]) -> list[Text]:
-    """Return the configuration of a run, with secrets masked already."""
-    return [Text("Configuration:", style="dim"), *(Text(f"    {key}: {text}") for key, text in shown.items())]
+def configuration(masked_values: Mapping[str, str]) -> list[Text]:
+    """Return the lines for a run's configuration. Secrets must already be masked."""
+    return [
+        Text("Configuration:", style="dim"),
+        *(Text(f"    {key}: {text}") for key, text in masked_values.items()),
+    ]
 
 
 def _message_lines(text: str, severity: str) -> Iterator[Text]:
@@ -104,18 +107,21 @@ def _message_lines(text: str, severity: str) -> Iterator[Text]:
 def _output(name: str, old: Any, new: Any, board: Board) -> Text:
     change = Change(name, old, new)
     if old is ABSENT:
-        fresh = board.rows[board.stack_urn].op == Op.CREATE
+        is_new_stack = board.rows[board.stack_urn].op == Op.CREATE
         return Text(
-            f"  {' ' if fresh else '+'} {name}: {diff.shown(new)}", style="default" if fresh else "green"
+            f"  {' ' if is_new_stack else '+'} {name}: {diff.format_value(new)}",
+            style="default" if is_new_stack else "green",
         )
     if new is ABSENT:
-        return Text(f"  - {name}: {diff.shown(old)}", style="red")
+        return Text(f"  - {name}: {diff.format_value(old)}", style="red")
     if old == new:
-        return Text(f"    {name}: {diff.shown(new)}")
-    return Text(f"  {change.sign} {name}: {diff.shown(old)} => {diff.shown(new)}", style="yellow")
+        return Text(f"    {name}: {diff.format_value(new)}")
+    return Text(
+        f"  {change.sign} {name}: {diff.format_value(old)} => {diff.format_value(new)}", style="yellow"
+    )
 
 
-def _in_diff(step: Metadata, choices: Choices) -> bool:
+def _in_diff(step: Metadata, choices: DisplayOptions) -> bool:
     if step["op"] in (Op.SAME, Op.REFRESH):
         return choices.show_sames and step["op"] == Op.SAME and step["type"] != STACK_TYPE
     if step["op"] in (Op.READ, Op.READ_REPLACEMENT):
@@ -124,25 +130,27 @@ def _in_diff(step: Metadata, choices: Choices) -> bool:
 
 
 def _step_lines(step: Metadata, depth: int) -> list[Text]:
-    words = wording(step["op"])
+    labels = labels_for(step["op"])
     indent = "    " * depth
     state = step.get("new") or step.get("old") or {}
-    found = [
+    lines = [
         Text(
-            f"{indent}{words.sign.rstrip()} {step['type']}: ({words.planned or step['op']})",
-            style=words.style,
+            f"{indent}{labels.sign.rstrip()} {step['type']}: ({labels.planned or step['op']})",
+            style=labels.style,
         )
     ]
-    identity = (step.get("old") or {}).get("id") or state.get("id")
-    found += [Text(f"{indent}    [id={identity}]", style="dim")] if identity else []
-    found.append(Text(f"{indent}    [urn={step['urn']}]", style="dim"))
-    why = reason(step)
-    found += [Text(f"{indent}    [replaced because {why}]", style="magenta")] if why else []
+    resource_id = (step.get("old") or {}).get("id") or state.get("id")
+    lines += [Text(f"{indent}    [id={resource_id}]", style="dim")] if resource_id else []
+    lines.append(Text(f"{indent}    [urn={step['urn']}]", style="dim"))
+    replace_reason = reason(step)
+    lines += (
+        [Text(f"{indent}    [replaced because {replace_reason}]", style="magenta")] if replace_reason else []
+    )
     if step["op"] == Op.CREATE:
-        found += [Text(f"{indent}    {line}") for line in _properties(state.get("inputs") or {})]
+        lines += [Text(f"{indent}    {line}") for line in _properties(state.get("inputs") or {})]
     for change in changes(step):
-        found += _change_lines(change, indent)
-    return found
+        lines += _change_lines(change, indent)
+    return lines
 
 
 def _change_lines(change: Change, indent: str) -> Iterator[Text]:
@@ -154,10 +162,10 @@ def _change_lines(change: Change, indent: str) -> Iterator[Text]:
 
 
 def _properties(value: Mapping[str, Any]) -> Iterator[str]:
-    shown = {name: item for name, item in value.items() if not name.startswith("__")}
-    width = max(map(len, shown), default=0)
-    for name, item in shown.items():
-        yield f"{name.ljust(width)}: {diff.shown(item)}"
+    visible = {name: item for name, item in value.items() if not name.startswith("__")}
+    width = max(map(len, visible), default=0)
+    for name, item in visible.items():
+        yield f"{name.ljust(width)}: {diff.format_value(item)}"
 
 
 def _depth(board: Board, step: Metadata) -> int:

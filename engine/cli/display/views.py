@@ -15,7 +15,7 @@ from rich.text import Text
 
 from engine.cli.display import summary, tree
 from engine.cli.display.rows import Board, Row
-from engine.cli.display.tree import Choices
+from engine.cli.display.tree import DisplayOptions
 from engine.cli.terminal import Terminal
 from engine.reporting.events import EventSink, Op
 from engine.reporting.masking import masked
@@ -38,11 +38,11 @@ class View(Protocol):
         """Show the result."""
 
 
-class _Reported:
-    """Base class for output to users: a title at the start and the report at the end."""
+class _ReportView:
+    """Base class for human-readable views: prints a title at the start and the report at the end."""
 
     def __init__(
-        self, board: Board, terminal: Terminal, choices: Choices, title: str, *, outputs: bool
+        self, board: Board, terminal: Terminal, choices: DisplayOptions, title: str, *, outputs: bool
     ) -> None:
         self._board = board
         self._terminal = terminal
@@ -50,25 +50,25 @@ class _Reported:
         self._title = title
         self._outputs = outputs
 
-    def _open(self) -> None:
+    def _print_title(self) -> None:
         self._terminal.say(Text(f"{self._title}:", style="bold magenta"))
 
-    def _close(self) -> None:
-        for line in summary.ending(self._board, self._choices, outputs=self._outputs):
+    def _print_report(self) -> None:
+        for line in summary.final_report(self._board, self._choices, outputs=self._outputs):
             self._terminal.say(line)
 
 
-class LineView(_Reported):
+class LineView(_ReportView):
     """Output for a log: one line for each change of a resource."""
 
     def __init__(
-        self, board: Board, terminal: Terminal, choices: Choices, title: str, *, outputs: bool
+        self, board: Board, terminal: Terminal, choices: DisplayOptions, title: str, *, outputs: bool
     ) -> None:
         super().__init__(board, terminal, choices, title, outputs=outputs)
-        self._said: dict[str, str] = {}
+        self._last_lines: dict[str, str] = {}
 
     def __enter__(self) -> "LineView":
-        self._open()
+        self._print_title()
         return self
 
     def __call__(self, event: dict[str, Any]) -> None:
@@ -78,25 +78,25 @@ class LineView(_Reported):
         if row is None or (row.op == Op.REFRESH and not row.failed):
             return
         if tree.visible(row, self._board, self._choices):
-            self._line(row)
+            self._print_row(row)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._close()
+        self._print_report()
 
-    def _line(self, row: Row) -> None:
+    def _print_row(self, row: Row) -> None:
         line = tree.line(row, self._board, time.monotonic(), self._choices)
-        if self._said.get(row.urn) != line.plain:
-            self._said[row.urn] = line.plain
+        if self._last_lines.get(row.urn) != line.plain:
+            self._last_lines[row.urn] = line.plain
             self._terminal.say(line)
 
 
-class LiveView(_Reported):
+class LiveView(_ReportView):
     """Output for a terminal: a tree that is redrawn 10 times per second, and complete at the end."""
 
     def __init__(
-        self, board: Board, terminal: Terminal, choices: Choices, title: str, *, outputs: bool
+        self, board: Board, terminal: Terminal, choices: DisplayOptions, title: str, *, outputs: bool
     ) -> None:
         super().__init__(board, terminal, choices, title, outputs=outputs)
         self._live = Live(
@@ -109,7 +109,7 @@ class LiveView(_Reported):
         )
 
     def __enter__(self) -> "LiveView":
-        self._open()
+        self._print_title()
         self._live.start()
         return self
 
@@ -124,7 +124,7 @@ class LiveView(_Reported):
         for line in tree.lines(self._board, time.monotonic(), self._choices):
             self._terminal.say(line)
         self._terminal.say()
-        self._close()
+        self._print_report()
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         height = max(console.size.height - 3, 4)
@@ -175,12 +175,12 @@ class JsonView:
 
 
 @contextlib.contextmanager
-def prints_as_messages(sink: EventSink, hidden: Collection[str] = ()) -> Iterator[None]:
+def capture_output(sink: EventSink, hidden: Collection[str] = ()) -> Iterator[None]:
     """Convert the program's output to messages of the stack, as Pulumi's language host does.
 
     Texts in `hidden` are masked.
     """
-    streams = (_Lines(sink, "info", hidden), _Lines(sink, "info#err", hidden))
+    streams = (_DiagnosticStream(sink, "info", hidden), _DiagnosticStream(sink, "info#err", hidden))
     with contextlib.redirect_stdout(streams[0]), contextlib.redirect_stderr(streams[1]):
         try:
             yield
@@ -189,7 +189,7 @@ def prints_as_messages(sink: EventSink, hidden: Collection[str] = ()) -> Iterato
                 stream.end()
 
 
-class _Lines(io.TextIOBase):
+class _DiagnosticStream(io.TextIOBase):
     """A stream that converts each line to a diagnostic event."""
 
     def __init__(
@@ -198,7 +198,7 @@ class _Lines(io.TextIOBase):
         self._sink = sink
         self._severity = severity
         self._hidden = hidden
-        self._rest = ""
+        self._partial_line = ""
         self._lock = threading.RLock()
 
     @property
@@ -213,19 +213,19 @@ class _Lines(io.TextIOBase):
     def write(self, text: str) -> int:
         """Add text, and emit each completed line."""
         with self._lock:
-            *whole, self._rest = (self._rest + text).split("\n")
-            for line in whole:
-                self._tell(line)
+            *lines, self._partial_line = (self._partial_line + text).split("\n")
+            for line in lines:
+                self._emit(line)
         return len(text)
 
     def end(self) -> None:
         """Emit the last line if it has no line break."""
         with self._lock:
-            rest, self._rest = self._rest, ""
+            rest, self._partial_line = self._partial_line, ""
             if rest:
-                self._tell(rest)
+                self._emit(rest)
 
-    def _tell(self, line: str) -> None:
+    def _emit(self, line: str) -> None:
         line = masked(line, self._hidden)
         body = {"message": f"{line}\n", "prefix": "", "color": "never", "severity": self._severity}
         self._sink({"sequence": 0, "timestamp": int(time.time()), "diagnosticEvent": body})

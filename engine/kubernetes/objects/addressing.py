@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from engine.kubernetes.objects.cluster import Cluster, Target, split_id
-from engine.kubernetes.objects.error_messages import explained
+from engine.kubernetes.objects.error_messages import provider_error
 from engine.kubernetes.objects.kinds import Kind, builtin_kind, custom_kind, is_builtin, parse_token
 from engine.provider import ProviderError
 from engine.values.model import unwrap
@@ -15,7 +15,7 @@ from kubernetes_client.rest import ApiError, Unreachable
 
 Json = dict[str, Any]
 
-KIND_PAUSES = (0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0)
+KIND_RETRY_DELAYS = (0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0)
 """Seconds between look-ups of a kind that the server does not have yet."""
 
 _PATCH = "Patch"
@@ -33,8 +33,8 @@ class Identity:
     def of(cls, token: str, document: Json) -> "Identity":
         """Return the identity from the document's apiVersion and kind, or else from the type token.
 
-        It is a patch if the token ends with `Patch` after the document's kind. Without a document, a built-in
-        kind is no patch.
+        It is a patch if the token is the document's kind followed by `Patch`. Without a document, a built-in
+        kind is never a patch.
         """
         api_version, name = parse_token(token)
         api_version = str(unwrap(document.get("apiVersion")) or api_version)
@@ -55,13 +55,13 @@ class Addressing:
         self, cluster: Cluster | None, *, namespace: str = "", problem: ProviderError | None = None
     ) -> None:
         self.canceled = threading.Event()
-        """Set when the instance must not wait any more."""
+        """Set when the instance must stop waiting."""
         self._cluster = cluster
         self._namespace = namespace
         self._problem = problem
         self._declared: dict[tuple[str, str], Kind] = {}
         """Kinds of CustomResourceDefinitions from this run, which the server may not have yet."""
-        self._leaving: dict[str, bool] = {}
+        self._terminating: dict[str, bool] = {}
         """Whether namespaces are being deleted."""
 
     def cluster(self) -> Cluster:
@@ -70,7 +70,7 @@ class Addressing:
             raise self._problem or ProviderError("the Kubernetes provider is not configured")
         return self._cluster
 
-    def answers(self) -> bool:
+    def is_reachable(self) -> bool:
         """Return whether the API server responds."""
         try:
             self.cluster().client.get("/version")
@@ -78,17 +78,18 @@ class Addressing:
             return False
         return True
 
-    def is_leaving(self, namespace: str | None) -> bool:
-        """Return whether a namespace is being deleted, with all that is in it. It is asked for once."""
+    def is_namespace_terminating(self, namespace: str | None) -> bool:
+        """Return whether a namespace is being deleted, along with its objects. The result is cached."""
         if not namespace:
             return False
-        if namespace not in self._leaving:
+        if namespace not in self._terminating:
             try:
-                found = self.cluster().client.get(f"/api/v1/namespaces/{namespace}")
-                self._leaving[namespace] = "deletionTimestamp" in found["metadata"]
-            except (ApiError, Unreachable):  # gone, not for this account to see, or away by now
-                self._leaving[namespace] = False
-        return self._leaving[namespace]
+                live = self.cluster().client.get(f"/api/v1/namespaces/{namespace}")
+                self._terminating[namespace] = "deletionTimestamp" in live["metadata"]
+            # deleted, forbidden for this account, or the server is unreachable
+            except (ApiError, Unreachable):
+                self._terminating[namespace] = False
+        return self._terminating[namespace]
 
     def default_namespace(self) -> str:
         """Return the namespace of the provider, or of the kubeconfig's context, or `default`."""
@@ -111,64 +112,64 @@ class Addressing:
             return
         self._declared |= {(kind.api_version, kind.kind): kind for kind in kinds}
 
-    def known(self, api_version: str, kind: str) -> Kind | None:
+    def find_kind(self, api_version: str, kind: str) -> Kind | None:
         """Return a kind from the built-in table, this run's CRDs or the cluster; None if it is unknown."""
-        found = builtin_kind(api_version, kind) or self._declared.get((api_version, kind))
-        if found is None and self._cluster:
+        resolved = builtin_kind(api_version, kind) or self._declared.get((api_version, kind))
+        if resolved is None and self._cluster:
             try:
-                found = self._cluster.kind(api_version, kind)
+                resolved = self._cluster.kind(api_version, kind)
             except (ApiError, Unreachable, ProviderError):
                 return None
-        return found
+        return resolved
 
     def is_namespaced(self, identity: Identity) -> bool:
         """Return whether a kind is namespaced. Unknown kinds count as namespaced."""
-        found = self.known(identity.api_version, identity.kind)
-        return found.namespaced if found else True
+        resolved = self.find_kind(identity.api_version, identity.kind)
+        return resolved.namespaced if resolved else True
 
     def has_namespace(self, api_version: str, kind: str) -> bool:
         """Return whether a kind is namespaced, by apiVersion and kind."""
         return self.is_namespaced(Identity(api_version, kind))
 
     def target(self, identity: Identity, document: Json, deadline: float) -> Target:
-        """Return the target of checked inputs. Waits a while if the server does not have the kind yet.
+        """Return the target of checked inputs. Retries if the server does not have the kind yet.
 
         `deadline` is in seconds of time.monotonic. Raises ProviderError if the kind is still missing then.
         """
-        found = self._kind(identity)
-        for pause in KIND_PAUSES:
-            if found or time.monotonic() + pause > deadline or is_builtin(identity.api_version):
+        kind = self._kind(identity)
+        for delay in KIND_RETRY_DELAYS:
+            if kind or time.monotonic() + delay > deadline or is_builtin(identity.api_version):
                 break
-            if self.canceled.wait(pause):
+            if self.canceled.wait(delay):
                 break
-            found = self._kind(identity)
-        if found is None:
+            kind = self._kind(identity)
+        if kind is None:
             raise ProviderError(_unknown_kind(identity))
         metadata = document["metadata"]
-        namespace = metadata.get("namespace") if found.namespaced else None
-        return Target(self.cluster(), found, namespace, metadata["name"], self.canceled)
+        namespace = metadata.get("namespace") if kind.namespaced else None
+        return Target(self.cluster(), kind, namespace, metadata["name"], self.canceled)
 
     def existing(self, identity: Identity, id: str) -> Target | None:
         """Return the target of a recorded or imported id; None if the cluster does not have the kind."""
-        found = self._kind(identity)
+        kind = self._kind(identity)
         namespace, name = split_id(id)
-        if found and found.namespaced and namespace is None:
+        if kind and kind.namespaced and namespace is None:
             namespace = self.default_namespace()
-        return Target(self.cluster(), found, namespace, name, self.canceled) if found else None
+        return Target(self.cluster(), kind, namespace, name, self.canceled) if kind else None
 
     def _kind(self, identity: Identity) -> Kind | None:
         try:
             return self.cluster().kind(identity.api_version, identity.kind)
         except (ApiError, Unreachable) as error:
-            what = f"the kind {identity.kind} of {identity.api_version}"
-            raise explained(error, "look up", what) from error
+            description = f"the kind {identity.kind} of {identity.api_version}"
+            raise provider_error(error, "look up", description) from error
 
 
 def _unknown_kind(identity: Identity) -> str:
-    what = f"the cluster does not serve the kind {identity.kind} of {identity.api_version}"
+    problem = f"the cluster does not serve the kind {identity.kind} of {identity.api_version}"
     if is_builtin(identity.api_version):
-        return f"{what}; it may have been removed from this version of Kubernetes: use a newer apiVersion"
+        return f"{problem}; it may have been removed from this version of Kubernetes: use a newer apiVersion"
     return (
-        f"{what}; install its CustomResourceDefinition first, and make this resource depend on it "
+        f"{problem}; install its CustomResourceDefinition first, and make this resource depend on it "
         "(depends_on)"
     )

@@ -9,7 +9,11 @@ from typing import Any
 from engine.kubernetes.objects.addressing import Identity
 from engine.kubernetes.objects.diff import AUTONAMED, SERVER_METADATA
 from engine.kubernetes.objects.kinds import name_of
-from engine.kubernetes.objects.normalization import encoded_secret, integral, schema_dashed
+from engine.kubernetes.objects.normalization import (
+    encode_secret_data,
+    floats_to_ints,
+    with_dashed_schema_keys,
+)
 from engine.provider import CheckFailure, CheckResult
 from engine.values.model import UNKNOWN, Secret, contains_secret, unwrap
 
@@ -18,7 +22,7 @@ Json = dict[str, Any]
 MANAGED_BY = "app.kubernetes.io/managed-by"
 
 
-def checked(
+def check_inputs(
     *,
     urn: str,
     identity: Identity,
@@ -29,24 +33,24 @@ def checked(
     default_namespace: str,
 ) -> CheckResult:
     """Return the inputs with defaults, or their errors. `olds` are the old inputs."""
-    inputs: Json = integral(news)
+    inputs: Json = floats_to_ints(news)
     inputs.setdefault("apiVersion", identity.api_version)
     inputs.setdefault("kind", identity.kind)
     if (identity.api_version, identity.kind) == ("v1", "Secret"):
         inputs = with_secret_data(inputs)
     if identity.kind == "CustomResourceDefinition":
-        inputs = schema_dashed(inputs)
-    given = inputs.get("metadata") or {}
-    metadata: Any = given.value if isinstance(given, Secret) else given
+        inputs = with_dashed_schema_keys(inputs)
+    raw_metadata = inputs.get("metadata") or {}
+    metadata: Any = raw_metadata.value if isinstance(raw_metadata, Secret) else raw_metadata
     if metadata is UNKNOWN:
         return CheckResult(inputs=inputs)
     if failure := _name_failure(metadata, identity):
         return CheckResult(inputs=inputs, failures=(failure,))
     metadata = {key: value for key, value in metadata.items() if key not in SERVER_METADATA}
-    metadata = _named(metadata, _mapping(olds.get("metadata")), urn, seed)
-    metadata = _labelled(metadata, _mapping(olds.get("metadata")))
-    metadata = _placed(metadata, namespaced, default_namespace)
-    inputs["metadata"] = Secret(metadata) if isinstance(given, Secret) else metadata
+    metadata = _with_name(metadata, _mapping(olds.get("metadata")), urn, seed)
+    metadata = _with_managed_by_label(metadata, _mapping(olds.get("metadata")))
+    metadata = _with_namespace(metadata, namespaced, default_namespace)
+    inputs["metadata"] = Secret(metadata) if isinstance(raw_metadata, Secret) else metadata
     return CheckResult(inputs=dict(sorted(inputs.items())))
 
 
@@ -63,11 +67,11 @@ def _name_failure(metadata: Json, identity: Identity) -> CheckFailure | None:
 def with_secret_data(inputs: Json) -> Json:
     """Return a Secret's inputs with stringData converted to data, and both marked as secret."""
     plain: Json = {key: unwrap(inputs[key]) for key in ("data", "stringData") if key in inputs}
-    result = encoded_secret({**inputs, **plain})
+    result = encode_secret_data({**inputs, **plain})
     return {key: Secret(value) if key in ("data", "stringData") else value for key, value in result.items()}
 
 
-def marked(value: Any, like: Any) -> Any:
+def mark_secrets_like(value: Any, like: Any) -> Any:
     """Return `value` with Secret wrappers where `like` has them.
 
     A list that contains a secret becomes secret as a whole.
@@ -75,13 +79,13 @@ def marked(value: Any, like: Any) -> Any:
     if isinstance(like, Secret):
         return value if isinstance(value, Secret) else Secret(value)
     if isinstance(value, dict) and isinstance(like, dict):
-        return {key: marked(item, like.get(key)) for key, item in value.items()}
+        return {key: mark_secrets_like(item, like.get(key)) for key, item in value.items()}
     if isinstance(value, list) and isinstance(like, list) and contains_secret(like):
         return Secret(value)
     return value
 
 
-def _named(metadata: Json, old: Json, urn: str, seed: bytes) -> Json:
+def _with_name(metadata: Json, old: Json, urn: str, seed: bytes) -> Json:
     """Add a missing name: the old generated one, or the resource's name with 8 hex digits of the seed."""
     if metadata.get("name") is not None:
         return metadata
@@ -94,15 +98,15 @@ def _named(metadata: Json, old: Json, urn: str, seed: bytes) -> Json:
     return result
 
 
-def _labelled(metadata: Json, old: Json) -> Json:
+def _with_managed_by_label(metadata: Json, old: Json) -> Json:
     """Keep the label that older versions of Pulumi's provider added."""
-    kept, labels = _mapping(old.get("labels")).get(MANAGED_BY), metadata.get("labels") or {}
-    if kept != "pulumi" or not isinstance(labels, dict) or MANAGED_BY in labels:
+    managed_by, labels = _mapping(old.get("labels")).get(MANAGED_BY), metadata.get("labels") or {}
+    if managed_by != "pulumi" or not isinstance(labels, dict) or MANAGED_BY in labels:
         return metadata
-    return {**metadata, "labels": {**labels, MANAGED_BY: kept}}
+    return {**metadata, "labels": {**labels, MANAGED_BY: managed_by}}
 
 
-def _placed(metadata: Json, namespaced: bool, default_namespace: str) -> Json:
+def _with_namespace(metadata: Json, namespaced: bool, default_namespace: str) -> Json:
     if not namespaced or metadata.get("namespace"):
         return metadata
     return {**metadata, "namespace": default_namespace}

@@ -16,7 +16,7 @@ Json = dict[str, Any]
 
 
 class ClusterClient(Client):
-    """A client whose unusable configuration is a failed call of the provider."""
+    """A client that raises ProviderError if its configuration is unusable."""
 
     def request(self, *args: Any, **kwargs: Any) -> Response:
         """See Client. Raises ProviderError as well."""
@@ -35,7 +35,7 @@ class Cluster:
     def __init__(self, client: Client) -> None:
         self.client = client
         self._lock = threading.Lock()
-        self._found: dict[tuple[str, str], Kind] = {}
+        self._kinds: dict[tuple[str, str], Kind] = {}
 
     def kind(self, api_version: str, kind: str) -> Kind | None:
         """Return the kind, or None if the server does not have it.
@@ -43,7 +43,7 @@ class Cluster:
         Requests only one group/version (some KB, 1 ms) instead of the aggregated discovery document, because
         a stack uses few.
         """
-        known = self._found.get((api_version, kind)) or builtin_kind(api_version, kind)
+        known = self._kinds.get((api_version, kind)) or builtin_kind(api_version, kind)
         return known or self._discover(api_version).get(kind)
 
     def namespace(self) -> str:
@@ -62,7 +62,7 @@ class Cluster:
             if "/" not in item["name"]  # those are subresources
         }
         with self._lock:
-            self._found.update({(api_version, name): kind for name, kind in kinds.items()})
+            self._kinds.update({(api_version, name): kind for name, kind in kinds.items()})
         return kinds
 
     def close(self) -> None:
@@ -79,7 +79,7 @@ class Target:
     namespace: str | None
     name: str
     canceled: threading.Event = field(default_factory=threading.Event, compare=False)
-    """Set when nothing must be waited for any more."""
+    """Set when all waits must end."""
 
     @property
     def path(self) -> str:

@@ -1,15 +1,14 @@
 """Compares the recorded object with new inputs.
 
 The last live object is reduced to the fields of the last inputs. Both sides are normalized, and the remaining
-differences to the new inputs are the changes. This needs no API calls, so that drift is found only by a
-refresh.
+differences from the new inputs are the changes. This makes no API calls, so only a refresh finds drift.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from engine.kubernetes.objects.normalization import normal
+from engine.kubernetes.objects.normalization import normalize
 from engine.kubernetes.objects.replacement import Path, replaces, replacing_fields
 from engine.provider import DiffKind, DiffResult, PropertyDiff
 from engine.values import paths
@@ -63,8 +62,8 @@ def prune(live: Any, shape: Any) -> Any:
 def changes(base: Any, new: Any, old: Any = _MISSING, path: Path = ()) -> Iterator[Change]:
     """Yield the differences between `base` and `new`, sorted by key.
 
-    `old` has the inputs that led to `base`. Fields that the server dropped (such as misspelt ones) and that
-    are unchanged in `new` are no differences.
+    `old` has the inputs that led to `base`. Fields that the server dropped (such as misspelled ones) and that
+    are unchanged in `new` do not count as differences.
     """
     if base is _MISSING:
         if not (old is not _MISSING and equal(old, new)):
@@ -130,21 +129,23 @@ def compare(
     """
     if not force_replace and old_inputs == news and _covers(live, news):
         return DiffResult(changes=False)  # true for most objects, and several times faster
-    old = normal(_without_server_metadata(old_inputs))
-    new = _canonical(normal(_without_server_metadata(news)), namespaced)
-    base = _canonical(normal(prune(live, old)), namespaced)
+    old = normalize(_without_server_metadata(old_inputs))
+    new = _canonical(normalize(_without_server_metadata(news)), namespaced)
+    base = _canonical(normalize(prune(live, old)), namespaced)
     if name := (live.get("metadata") or {}).get("name"):
         base.setdefault("metadata", {})["name"] = name
-    skipped = tuple(map(paths.parse, ignored))
-    found = [change for change in changes(base, new, old) if not _is_ignored(change.path, skipped)]
+    ignored_paths = tuple(map(paths.parse, ignored))
+    differences = [
+        change for change in changes(base, new, old) if not _is_ignored(change.path, ignored_paths)
+    ]
     kind = str(news.get("kind", ""))
     fields = replacing_fields(str(news.get("apiVersion", "")), kind, mutable_data=mutable_data, patch=patch)
-    replacing = _Replacing(fields, "" if patch else kind, force_replace)
-    return _verdict(found, replacing, deletes_first=_same_identity(live, news, namespaced))
+    rules = _ReplacementRules(fields, "" if patch else kind, force_replace)
+    return _diff_result(differences, rules, deletes_first=_same_identity(live, news, namespaced))
 
 
 def _covers(live: Any, news: Any) -> bool:
-    """Return whether the live object has all values of the inputs, written alike."""
+    """Return whether the live object has all values of the inputs, in the same notation."""
     if isinstance(news, dict):
         return isinstance(live, dict) and all(
             live.get(key) == value if type(value) is str else _covers(live.get(key, _MISSING), value)
@@ -156,34 +157,34 @@ def _covers(live: Any, news: Any) -> bool:
 
 
 @dataclass(frozen=True)
-class _Replacing:
+class _ReplacementRules:
     """The fields of a kind whose changes replace the object. `forced` replaces it without a change."""
 
     fields: tuple[Path, ...]
     kind: str
     forced: bool
 
-    def by(self, change: Change) -> bool:
+    def requires_replacement(self, change: Change) -> bool:
         return replaces(change.path, self.fields, self.kind, deleted=change.kind == "delete")
 
 
-def _verdict(found: list[Change], replacing: _Replacing, *, deletes_first: bool) -> DiffResult:
+def _diff_result(differences: list[Change], rules: _ReplacementRules, *, deletes_first: bool) -> DiffResult:
     detailed: dict[str, PropertyDiff] = {}
     replaced: list[str] = []
-    for change in found:
+    for change in differences:
         text = path_text(change.path)
-        by_this = replacing.by(change)
-        if by_this:
+        causes_replacement = rules.requires_replacement(change)
+        if causes_replacement:
             replaced.append(text)
         detailed[text] = PropertyDiff(
-            DiffKind(change.kind + "-replace" * by_this), input_diff=change.kind == "delete"
+            DiffKind(change.kind + "-replace" * causes_replacement), input_diff=change.kind == "delete"
         )
-    if replacing.forced and not replaced:
+    if rules.forced and not replaced:
         replaced.append("metadata.annotations")
     return DiffResult(
-        changes=bool(found or replaced),
+        changes=bool(differences or replaced),
         replaces=tuple(replaced),
-        diffs=tuple(dict.fromkeys(str(change.path[0]) for change in found)),
+        diffs=tuple(dict.fromkeys(str(change.path[0]) for change in differences)),
         detailed=detailed,
         delete_before_replace=bool(replaced) and deletes_first,
     )
@@ -231,4 +232,4 @@ def _item(container: Any, key: str | int) -> Any:
 
 def _is_ignored(path: Path, ignored: tuple[paths.Path, ...]) -> bool:
     """Return whether the path is ignored or below an ignored one."""
-    return any(paths.covers(one, path) for one in ignored)
+    return any(paths.covers(ignored_path, path) for ignored_path in ignored)

@@ -1,4 +1,4 @@
-"""The texts of errors of the API server: conflicts, missing rights, objects that exist already or no more."""
+"""Messages for API server errors: conflicts, missing permissions, and existing or missing objects."""
 
 import re
 from typing import Any
@@ -12,18 +12,18 @@ Json = dict[str, Any]
 UID_MISMATCH = "uid mismatch"
 """Part of the message of a 409 response to an apply for an object that does not exist any more."""
 
-_OF_RIGHTS = re.compile(r'\buser "[^"]*".* (cannot|is attempting to grant) ', re.IGNORECASE)
-"""Matches a 403 response about missing rights. Webhooks, quotas and policies also respond 403."""
+_RBAC_DENIAL = re.compile(r'\buser "[^"]*".* (cannot|is attempting to grant) ', re.IGNORECASE)
+"""Matches a 403 response about missing permissions. Webhooks, quotas and policies also respond 403."""
 
 
-def explained(error: ApiError | Unreachable, doing: str, target: Target | str) -> ProviderError:
+def provider_error(error: ApiError | Unreachable, action: str, target: Target | str) -> ProviderError:
     """Return the error for the user: the action, the object, the server's message and a remedy."""
-    return ProviderError(explanation(error, doing, target))
+    return ProviderError(error_message(error, action, target))
 
 
-def explanation(error: ApiError | Unreachable, doing: str, target: Target | str) -> str:
-    """Return the message of `explained`."""
-    head = f"cannot {doing} {target}"
+def error_message(error: ApiError | Unreachable, action: str, target: Target | str) -> str:
+    """Return the message of `provider_error`."""
+    head = f"cannot {action} {target}"
     if isinstance(error, AlreadyExists):
         import_id = target.id if isinstance(target, Target) else ""
         return (
@@ -32,12 +32,12 @@ def explanation(error: ApiError | Unreachable, doing: str, target: Target | str)
         )
     if isinstance(error, Conflict) and error.causes:
         return f"{head}: {_conflicts(error)}"
-    if doing == "update" and is_missing(error):
+    if action == "update" and is_missing(error):
         return (
             f"{head}: it no longer exists, or was replaced by another object. Refresh the stack; the next "
             "update then creates it"
         )
-    if isinstance(error, Forbidden) and _OF_RIGHTS.search(error.message):
+    if isinstance(error, Forbidden) and _RBAC_DENIAL.search(error.message):
         return f"{head}: permission denied. {error.message}"
     return f"{head}: {error.message if isinstance(error, ApiError) else error}"
 

@@ -102,7 +102,7 @@ _OMITTED_SCALARS = frozenset(
 `name`, `readOnly` and `value` are pointers only in rare structs.
 """
 
-_KEYED_BY_USER = frozenset(
+_USER_KEYED_MAPS = frozenset(
     [
         "annotations",
         "binaryData",
@@ -126,7 +126,7 @@ _KEYED_BY_USER = frozenset(
         "volumeAttributes",
     ]
 )
-"""Maps with keys from the user. Empty ones are omitted, and their keys are not field names."""
+"""Maps with user-defined keys. Empty ones are omitted, and their keys are not field names."""
 
 _KEPT_NUMBERS = frozenset(["value"])
 """Fields whose zero is kept if it is a number: the value of a PriorityClass, but not of a variable."""
@@ -157,7 +157,7 @@ _QUANTITY_MAPS = frozenset(
 _QUANTITIES = frozenset(["averageValue", "capacity", "divisor", "maximumVolumeSize", "sizeLimit"])
 """Scalar fields that are quantities. `capacity` is one in CSIStorageCapacity and a map elsewhere."""
 
-_AMOUNTS = _QUANTITIES | {"value"}
+_POSSIBLE_QUANTITIES = _QUANTITIES | {"value"}
 """Fields that are quantities at least in some structs."""
 
 _UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "T": 10**12, "P": 10**15, "E": 10**18}
@@ -180,18 +180,18 @@ SCHEMA_KEYS = {
 """Extension keys of CRD schemas, as in the SDK and as in Kubernetes."""
 
 
-def normal(document: Json) -> Json:
+def normalize(document: Json) -> Json:
     """Return an object (inputs or live, without secrets) in normal form, with quantities as exact fractions.
 
     Only for comparison: the result cannot be sent to the server.
     """
     api_version, kind = document.get("apiVersion", ""), document.get("kind", "")
     if kind == "CustomResourceDefinition":
-        return _normal_definition(document)
+        return _normalize_crd(document)
     if (api_version, kind) == ("v1", "Secret"):
-        return encoded_secret(document)
+        return encode_secret_data(document)
     if isinstance(api_version, str) and is_builtin(api_version):
-        return dict(_fields(document))
+        return dict(_normalize_fields(document))
     return dict(_without_nulls(document))
 
 
@@ -212,7 +212,7 @@ def quantity(value: Any) -> Any:
     return value if factor is None else Fraction(number) * factor
 
 
-def encoded_secret(document: Json) -> Json:
+def encode_secret_data(document: Json) -> Json:
     """Return a Secret with `stringData` merged into `data` as base64, as the API server stores it.
 
     A Secret with unknown values is returned unchanged.
@@ -220,34 +220,34 @@ def encoded_secret(document: Json) -> Json:
     if contains_unknown([document.get("data"), document.get("stringData")]):
         return document
     plain = document.get("stringData") or {}
-    data = {key: _recoded(value) for key, value in (document.get("data") or {}).items()}
+    data = {key: _normalize_base64(value) for key, value in (document.get("data") or {}).items()}
     data |= {key: b64encode(str(value).encode()).decode() for key, value in plain.items()}
     rest = {key: value for key, value in document.items() if key not in ("data", "stringData")}
     return {**rest, "data": data} if data else rest
 
 
-def schema_dashed(value: Any) -> Any:
+def with_dashed_schema_keys(value: Any) -> Any:
     """Return a CRD with the extension keys of its schemas in Kubernetes' spelling."""
-    return _renamed(value, SCHEMA_KEYS)
+    return _rename_keys(value, SCHEMA_KEYS)
 
 
-def schema_underscored(value: Any) -> Any:
+def with_underscored_schema_keys(value: Any) -> Any:
     """Return a CRD with the extension keys of its schemas in the SDK's spelling."""
-    return _renamed(value, {dashed: underscored for underscored, dashed in SCHEMA_KEYS.items()})
+    return _rename_keys(value, {dashed: underscored for underscored, dashed in SCHEMA_KEYS.items()})
 
 
-def integral(value: Any) -> Any:
+def floats_to_ints(value: Any) -> Any:
     """Return the value with integral floats as ints, at any depth. The server rejects `replicas: 1.0`."""
     if isinstance(value, float) and value.is_integer():
         return int(value)
     if isinstance(value, dict):
-        return {key: item if type(item) is str else integral(item) for key, item in value.items()}
+        return {key: item if type(item) is str else floats_to_ints(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [item if type(item) is str else integral(item) for item in value]
+        return [item if type(item) is str else floats_to_ints(item) for item in value]
     return value
 
 
-def _recoded(value: Any) -> Any:
+def _normalize_base64(value: Any) -> Any:
     """Return base64 text without white space. The server rejects invalid base64."""
     if not isinstance(value, str):
         return value
@@ -257,46 +257,50 @@ def _recoded(value: Any) -> Any:
         return value
 
 
-def _fields(value: Any, name: str = "", parent: str = "") -> Any:
+def _normalize_fields(value: Any, name: str = "", parent: str = "") -> Any:
     if isinstance(value, dict):
-        if name in _KEYED_BY_USER:
-            return {key: _amount(item) for key, item in value.items()} if name in _QUANTITY_MAPS else value
+        if name in _USER_KEYED_MAPS:
+            return (
+                {key: _normalize_quantity(item) for key, item in value.items()}
+                if name in _QUANTITY_MAPS
+                else value
+            )
         fields = {}
         for key, item in value.items():
             # Most values are non-empty strings, which stay unchanged. Skipping them halves the time.
-            if type(item) is not str or not item or key in _AMOUNTS:
-                item = _fields(_listed(key, item), key, name)
-                if _omitted(key, item, name):
+            if type(item) is not str or not item or key in _POSSIBLE_QUANTITIES:
+                item = _normalize_fields(_null_to_empty_list(key, item), key, name)
+                if _is_omitted(key, item, name):
                     continue
             fields[key] = item
         return fields
     if isinstance(value, list):
-        return [_fields(item) for item in value]
+        return [_normalize_fields(item) for item in value]
     if name in _QUANTITIES or (name, parent) == ("value", "target"):
         return quantity(value)
     return value
 
 
-def _amount(value: Any) -> Any:
+def _normalize_quantity(value: Any) -> Any:
     """Return a quantity in exact form, given as a scalar or as the `value` of an object."""
     if isinstance(value, dict) and "value" in value:
         return {**value, "value": quantity(value["value"])}
     return quantity(value)
 
 
-def _listed(name: str, value: Any) -> Any:
+def _null_to_empty_list(name: str, value: Any) -> Any:
     """Return an empty list for null if the API server writes null for this empty list."""
     return [] if value is None and name in _KEPT_LISTS else value
 
 
-def _omitted(name: str, value: Any, parent: str) -> bool:
+def _is_omitted(name: str, value: Any, parent: str) -> bool:
     """Return whether Go omits the field from its JSON."""
     if value is None:
         return True
     if isinstance(value, list):
         return not value and (name not in _KEPT_LISTS or (name == _KEPT_AT_TOP and parent != ""))
     if isinstance(value, dict):
-        return not value and name in _KEYED_BY_USER
+        return not value and name in _USER_KEYED_MAPS
     kinds = str if name in _KEPT_NUMBERS else str | int | float
     return name in _OMITTED_SCALARS and isinstance(value, kinds) and not value
 
@@ -309,9 +313,9 @@ def _without_nulls(value: Any) -> Any:
     return value
 
 
-def _normal_definition(document: Json) -> Json:
+def _normalize_crd(document: Json) -> Json:
     result: Json = _without_nulls(
-        schema_dashed({key: item for key, item in document.items() if key != "status"})
+        with_dashed_schema_keys({key: item for key, item in document.items() if key != "status"})
     )
     spec = result.get("spec")
     if isinstance(spec, dict) and spec.get("preserveUnknownFields") is False:
@@ -319,9 +323,9 @@ def _normal_definition(document: Json) -> Json:
     return result
 
 
-def _renamed(value: Any, names: dict[str, str]) -> Any:
+def _rename_keys(value: Any, names: dict[str, str]) -> Any:
     if isinstance(value, dict):
-        return {names.get(key, key): _renamed(item, names) for key, item in value.items()}
+        return {names.get(key, key): _rename_keys(item, names) for key, item in value.items()}
     if isinstance(value, list):
-        return [_renamed(item, names) for item in value]
+        return [_rename_keys(item, names) for item in value]
     return value

@@ -1,8 +1,9 @@
 """The configuration of a Kubernetes provider (`kubernetes:*` in the stack's configuration).
 
-All keys of Pulumi's provider are supported, rejected or without effect. The latter are `helmReleaseSettings`,
-`suppressDeprecationWarnings`, because there are no such warnings, and `burst` and `qps` of
-`kubeClientSettings`, because only the server limits requests.
+Every key of Pulumi's provider is supported, rejected or ignored. These keys are ignored:
+- `helmReleaseSettings`
+- `suppressDeprecationWarnings`, because there are no such warnings
+- `burst` and `qps` of `kubeClientSettings`, because only the server limits requests
 """
 
 import json
@@ -15,8 +16,8 @@ from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, Prop
 from engine.values.model import contains_unknown, unwrap
 from kubernetes_client.kubeconfig import ConfigError, Source, active_cluster
 
-_CHOICE = ("kubeconfig", "context", "cluster")
-_RENDER = "renderYamlToDirectory"
+_CLUSTER_KEYS = ("kubeconfig", "context", "cluster")
+_RENDER_KEY = "renderYamlToDirectory"
 _ENVIRONMENT = {
     "deleteUnreachable": "PULUMI_K8S_DELETE_UNREACHABLE",
     "enableConfigMapMutable": "PULUMI_K8S_ENABLE_CONFIGMAP_MUTABLE",
@@ -65,7 +66,7 @@ def settings_of(inputs: Properties) -> Settings:
         upsert=_flag(plain, "upsertExistingObjects"),
         delete_unreachable=_flag(plain, "deleteUnreachable"),
         skip_update_unreachable=_flag(plain, "skipUpdateUnreachable"),
-        render_folder=str(plain.get(_RENDER) or ""),
+        render_folder=str(plain.get(_RENDER_KEY) or ""),
         always_render=_flag(plain, "alwaysRender"),
         reject_unknown=_flag(plain, "rejectUnknownResources"),
         helm_hook_warnings=not _flag(plain, "suppressHelmHookWarnings"),
@@ -77,7 +78,7 @@ def check_settings(urn: str, news: Properties) -> tuple[CheckFailure, ...]:
     plain = unwrap(news)
     malformed = [
         CheckFailure(key, f"it must be a string, not {type(plain[key]).__name__}")
-        for key in (*_CHOICE, "namespace", _RENDER)
+        for key in (*_CLUSTER_KEYS, "namespace", _RENDER_KEY)
         if not isinstance(plain.get(key) or "", str) and not contains_unknown(plain[key])
     ]
     if malformed or contains_unknown(plain):
@@ -89,7 +90,7 @@ def check_settings(urn: str, news: Properties) -> tuple[CheckFailure, ...]:
 
 
 def _mode_failures(plain: dict[str, Any]) -> list[CheckFailure]:
-    settings_of(plain)  # malformed switches
+    settings_of(plain)  # raises for malformed boolean settings
     if _flag(plain, "enableServerSideApply", default=True):
         return []
     return [CheckFailure("enableServerSideApply", unsupported("client-side apply"))]
@@ -110,14 +111,14 @@ def _strict_failures(urn: str, plain: dict[str, Any]) -> list[CheckFailure]:
 
 
 def _render_failures(plain: dict[str, Any]) -> list[CheckFailure]:
-    if not plain.get(_RENDER):
-        needs = CheckFailure("alwaysRender", f"it requires {_RENDER} to be set")
-        return [needs] if _flag(plain, "alwaysRender") else []
-    surroundings = os.environ.get("KUBECONFIG") or None  # set by the SDK
+    if not plain.get(_RENDER_KEY):
+        failure = CheckFailure("alwaysRender", f"it requires {_RENDER_KEY} to be set")
+        return [failure] if _flag(plain, "alwaysRender") else []
+    env_kubeconfig = os.environ.get("KUBECONFIG") or None  # set by the SDK
     return [
-        CheckFailure(key, f"it cannot be combined with {_RENDER}")
-        for key in _CHOICE
-        if plain.get(key) and not (key == "kubeconfig" and plain[key] == surroundings)
+        CheckFailure(key, f"it cannot be combined with {_RENDER_KEY}")
+        for key in _CLUSTER_KEYS
+        if plain.get(key) and not (key == "kubeconfig" and plain[key] == env_kubeconfig)
     ]
 
 
@@ -135,38 +136,38 @@ def diff_settings(olds: Properties, news: Properties) -> DiffResult:
     )
     if not keys:
         return DiffResult(changes=False)
-    replaces = _replacing(old, new, keys)
+    replaces = _replacing_keys(old, new, keys)
     kinds = {key: _kind(key, old, new, replace=key in replaces) for key in keys}
     return DiffResult(changes=bool(keys), replaces=replaces, diffs=tuple(keys), detailed=kinds)
 
 
-def _replacing(old: dict[str, Any], new: dict[str, Any], keys: list[str]) -> tuple[str, ...]:
+def _replacing_keys(old: dict[str, Any], new: dict[str, Any], keys: list[str]) -> tuple[str, ...]:
     before, after = old.get("clusterIdentifier"), new.get("clusterIdentifier")
     if before and before == after:
         return ()
-    replaces = tuple(key for key in (_RENDER,) if key in keys)
+    replaces = tuple(key for key in (_RENDER_KEY,) if key in keys)
     if before and after:
         replaces += ("clusterIdentifier",)
-    unknown = tuple(key for key in _CHOICE if contains_unknown(new.get(key)))
+    unknown = tuple(key for key in _CLUSTER_KEYS if contains_unknown(new.get(key)))
     if unknown:
         return (*replaces, *unknown)
-    chosen = tuple(key for key in _CHOICE if key in keys)
-    if not chosen:
+    changed_cluster_keys = tuple(key for key in _CLUSTER_KEYS if key in keys)
+    if not changed_cluster_keys:
         return replaces
     clusters = _cluster(old), _cluster(new)
-    moved = None not in clusters and clusters[0] != clusters[1]
-    return (*replaces, *chosen) if moved else replaces
+    cluster_changed = None not in clusters and clusters[0] != clusters[1]
+    return (*replaces, *changed_cluster_keys) if cluster_changed else replaces
 
 
 def _source(inputs: dict[str, Any]) -> Source:
-    kubeconfig, context, cluster = (str(inputs.get(key) or "") for key in _CHOICE)
+    kubeconfig, context, cluster = (str(inputs.get(key) or "") for key in _CLUSTER_KEYS)
     return Source(kubeconfig, context, cluster)
 
 
 def _cluster(inputs: dict[str, Any]) -> dict[str, Any] | None:
-    """Return the active cluster entry; None if there is no kubeconfig or it cannot be read any more.
+    """Return the active cluster entry; None if there is no kubeconfig or it is no longer readable.
 
-    The present $KUBECONFIG is not used, because it may have been different before.
+    The current $KUBECONFIG is not used, because it may have been different before.
     """
     if not inputs.get("kubeconfig"):
         return None
@@ -201,13 +202,13 @@ def _flag(inputs: dict[str, Any], key: str, *, default: bool = False) -> bool:
 
 def _timeout(inputs: dict[str, Any]) -> float | None:
     """Return kubeClientSettings.timeout: the limit for one request in seconds."""
-    given = inputs.get("kubeClientSettings") or "{}"
+    raw_settings = inputs.get("kubeClientSettings") or "{}"
     try:
-        settings = json.loads(given) if isinstance(given, str) else given
+        settings = json.loads(raw_settings) if isinstance(raw_settings, str) else raw_settings
         seconds = settings.get("timeout") or os.environ.get("PULUMI_K8S_CLIENT_TIMEOUT")
         return float(seconds) if seconds else None
     except (AttributeError, TypeError, ValueError) as error:
         raise ProviderError(
-            f"the provider's configuration kubernetes:kubeClientSettings is {given!r}; it must be an "
+            f"the provider's configuration kubernetes:kubeClientSettings is {raw_settings!r}; it must be an "
             'object such as {"timeout": 30}, with a whole number of seconds'
         ) from error

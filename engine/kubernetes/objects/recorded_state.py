@@ -5,9 +5,13 @@ from collections.abc import Callable
 from typing import Any
 
 from engine.kubernetes.objects import creation_id
-from engine.kubernetes.objects.check import marked
+from engine.kubernetes.objects.check import mark_secrets_like
 from engine.kubernetes.objects.diff import SERVER_METADATA, prune
-from engine.kubernetes.objects.normalization import integral, schema_dashed, schema_underscored
+from engine.kubernetes.objects.normalization import (
+    floats_to_ints,
+    with_dashed_schema_keys,
+    with_underscored_schema_keys,
+)
 from engine.provider import Properties
 from engine.values.model import Secret, unwrap
 
@@ -24,35 +28,40 @@ _IMPORT_DROPS = frozenset(
 def recorded_live(outputs: Properties) -> Json:
     """Return the live object from recorded outputs, in plain text and in the API server's spelling."""
     live = {key: unwrap(value) for key, value in outputs.items() if not key.startswith("__")}
-    return _spelt(live, schema_dashed)
+    return _convert_schema_keys(live, with_dashed_schema_keys)
 
 
 def recorded_inputs(outputs: Properties) -> Json:
     """Return `__inputs` from recorded outputs, in plain text and in the API server's spelling."""
     inputs = unwrap(outputs.get(INPUTS)) or {}
-    return _spelt(inputs, schema_dashed)
+    return _convert_schema_keys(inputs, with_dashed_schema_keys)
 
 
 def document_of(inputs: Properties) -> Json:
     """Return the document to send for checked inputs, with secrets in plain text."""
-    plain: Json = integral(unwrap(inputs))
+    plain: Json = floats_to_ints(unwrap(inputs))
     return plain
 
 
 def outputs_of(live: Json, inputs: Properties, *, manager: str, initial_api_version: str) -> Properties:
     """Return the outputs to record for a live object and its inputs, with secrets marked."""
-    outputs: Properties = marked(creation_id.remove(live), inputs)
-    kept = inputs
+    outputs: Properties = mark_secrets_like(creation_id.remove(live), inputs)
+    stored_inputs = inputs
     if live.get("kind") == "Secret" and live.get("apiVersion") == "v1":
         outputs = {key: _secret(value) if key in _SECRET_KEYS else value for key, value in outputs.items()}
     if live.get("kind") == "CustomResourceDefinition":
-        outputs, kept = schema_underscored(outputs), schema_underscored(inputs)
-    return {**outputs, INPUTS: kept, INITIAL_API_VERSION: initial_api_version, FIELD_MANAGER: manager}
+        outputs, stored_inputs = with_underscored_schema_keys(outputs), with_underscored_schema_keys(inputs)
+    return {
+        **outputs,
+        INPUTS: stored_inputs,
+        INITIAL_API_VERSION: initial_api_version,
+        FIELD_MANAGER: manager,
+    }
 
 
 def refreshed_inputs(live: Json, inputs: Properties) -> Properties:
-    """Return the inputs with their present values in the live object."""
-    refreshed: Properties = marked(prune(live, unwrap(inputs)), inputs)
+    """Return the inputs with their current values in the live object."""
+    refreshed: Properties = mark_secrets_like(prune(live, unwrap(inputs)), inputs)
     return _secret_inputs(refreshed)
 
 
@@ -65,12 +74,12 @@ def read(
     """
     live = creation_id.remove(live)
     if outputs.get(INPUTS):
-        found = refreshed_inputs(live, inputs or outputs[INPUTS])
+        new_inputs = refreshed_inputs(live, inputs or outputs[INPUTS])
     else:
-        found = imported_inputs(live, builtin=builtin)
+        new_inputs = imported_inputs(live, builtin=builtin)
     manager = outputs.get(FIELD_MANAGER) or new_manager()
     initial = outputs.get(INITIAL_API_VERSION) or live["apiVersion"]
-    return found, outputs_of(live, found, manager=manager, initial_api_version=initial)
+    return new_inputs, outputs_of(live, new_inputs, manager=manager, initial_api_version=initial)
 
 
 def imported_inputs(live: Json, *, builtin: bool) -> Properties:
@@ -85,12 +94,14 @@ def imported_inputs(live: Json, *, builtin: bool) -> Properties:
         return {"apiVersion": live["apiVersion"], "kind": live["kind"], "metadata": identity}
     inputs = {key: value for key, value in live.items() if key != "status"}
     dropped = SERVER_METADATA - {"deletionGracePeriodSeconds", "deletionTimestamp"}
-    kept = {key: value for key, value in metadata.items() if key not in dropped}
-    if "annotations" in kept:
-        kept["annotations"] = {key: v for key, v in kept["annotations"].items() if key not in _IMPORT_DROPS}
-        if not kept["annotations"]:
-            del kept["annotations"]
-    return _secret_inputs({**inputs, "metadata": kept})
+    input_metadata = {key: value for key, value in metadata.items() if key not in dropped}
+    if "annotations" in input_metadata:
+        input_metadata["annotations"] = {
+            key: v for key, v in input_metadata["annotations"].items() if key not in _IMPORT_DROPS
+        }
+        if not input_metadata["annotations"]:
+            del input_metadata["annotations"]
+    return _secret_inputs({**inputs, "metadata": input_metadata})
 
 
 def new_manager() -> str:
@@ -103,18 +114,18 @@ def preview_outputs(live: Json, old_inputs: Json, news: Properties) -> Propertie
 
     Status and version metadata are omitted, so that they count as unknown.
     """
-    return unsettled(_overlay(live, old_inputs, news))
+    return without_server_fields(_overlay(live, old_inputs, news))
 
 
-def unsettled(outputs: Properties, *, new: bool = False) -> Properties:
-    """Return outputs of a preview without the values that only the real run knows: status, version metadata.
+def without_server_fields(outputs: Properties, *, new: bool = False) -> Properties:
+    """Return preview outputs without status and version metadata, which only a real run knows.
 
-    For a `new` object also without its uid and creation time.
+    For a `new` object, the UID and creation time are also omitted.
     """
     rest = {key: value for key, value in outputs.items() if key != "status"}
     if isinstance(rest.get("metadata"), dict):
-        gone = ("generation", "managedFields", "resourceVersion") + ("creationTimestamp", "uid") * new
-        rest["metadata"] = {key: value for key, value in rest["metadata"].items() if key not in gone}
+        omitted_keys = ("generation", "managedFields", "resourceVersion") + ("creationTimestamp", "uid") * new
+        rest["metadata"] = {key: value for key, value in rest["metadata"].items() if key not in omitted_keys}
     return rest
 
 
@@ -122,9 +133,9 @@ def _overlay(live: Any, old: Any, new: Any) -> Any:
     """Return `live` overwritten by `new`. Keys of `old` that `new` lacks are removed."""
     if isinstance(live, dict) and isinstance(new, dict):
         before = old if isinstance(old, dict) else {}
-        kept = {key: value for key, value in live.items() if key not in before and key not in new}
+        server_fields = {key: value for key, value in live.items() if key not in before and key not in new}
         return {
-            **kept,
+            **server_fields,
             **{key: _overlay(live.get(key), before.get(key), value) for key, value in new.items()},
         }
     if isinstance(live, list) and isinstance(new, list) and len(live) == len(new):
@@ -133,8 +144,8 @@ def _overlay(live: Any, old: Any, new: Any) -> Any:
     return new
 
 
-def _spelt(document: Json, spelling: Callable[[Any], Any]) -> Json:
-    return dict(spelling(document)) if document.get("kind") == "CustomResourceDefinition" else document
+def _convert_schema_keys(document: Json, convert: Callable[[Any], Any]) -> Json:
+    return dict(convert(document)) if document.get("kind") == "CustomResourceDefinition" else document
 
 
 def _secret_inputs(inputs: Properties) -> Properties:

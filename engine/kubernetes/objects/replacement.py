@@ -5,7 +5,7 @@ from engine.kubernetes.objects.kinds import group_of
 Path = tuple[str | int, ...]
 """A path in an object: keys and list indices."""
 
-_ALWAYS = ("metadata.name", "metadata.namespace")
+_IDENTITY_FIELDS = ("metadata.name", "metadata.namespace")
 
 _FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
     ("", "ConfigMap"): ("data", "binaryData"),
@@ -59,11 +59,11 @@ _FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
         ]
     ),
 }
-_KEPT_BY_POD = frozenset(("activeDeadlineSeconds", "ephemeralContainers", "tolerations"))
-_KEPT_BY_CONTAINER = frozenset(("name", "envFrom", "startupProbe", "resizePolicy", "restartPolicy"))
+_IN_PLACE_POD_FIELDS = frozenset(("activeDeadlineSeconds", "ephemeralContainers", "tolerations"))
+_IN_PLACE_CONTAINER_FIELDS = frozenset(("name", "envFrom", "startupProbe", "resizePolicy", "restartPolicy"))
 """Fields of Pods whose changes do not cause a replacement. The API server may reject them."""
-_NOT_IN = {("apps/v1beta1", "Deployment"), ("apps/v1beta1", "DaemonSet")}
-_ONLY_IN = {("policy/v1beta1", "PodDisruptionBudget"): ("spec",)}
+_EXEMPT_VERSIONS = {("apps/v1beta1", "Deployment"), ("apps/v1beta1", "DaemonSet")}
+_VERSION_SPECIFIC_FIELDS = {("policy/v1beta1", "PodDisruptionBudget"): ("spec",)}
 
 
 def replacing_fields(
@@ -76,13 +76,13 @@ def replacing_fields(
     namespace.
     """
     if patch:
-        return tuple(map(_path, _ALWAYS))
-    fields: tuple[str, ...] = _ONLY_IN.get((api_version, kind), ())
-    if (api_version, kind) not in _NOT_IN:
+        return tuple(map(_path, _IDENTITY_FIELDS))
+    fields: tuple[str, ...] = _VERSION_SPECIFIC_FIELDS.get((api_version, kind), ())
+    if (api_version, kind) not in _EXEMPT_VERSIONS:
         fields += _FIELDS.get((group_of(api_version), kind), ())
     if mutable_data:
         fields = tuple(field for field in fields if field not in ("data", "binaryData", "stringData"))
-    return tuple(_path(field) for field in _ALWAYS + fields)
+    return tuple(_path(field) for field in _IDENTITY_FIELDS + fields)
 
 
 def replaces(path: Path, fields: tuple[Path, ...], kind: str, *, deleted: bool) -> bool:
@@ -97,8 +97,8 @@ def replaces(path: Path, fields: tuple[Path, ...], kind: str, *, deleted: bool) 
 def _replaces_pod(path: Path) -> bool:
     """Return whether a change below `spec` replaces a Pod."""
     if len(path) > 3 and path[1] in ("containers", "initContainers"):
-        return path[3] not in _KEPT_BY_CONTAINER
-    return len(path) == 1 or path[1] not in _KEPT_BY_POD
+        return path[3] not in _IN_PLACE_CONTAINER_FIELDS
+    return len(path) == 1 or path[1] not in _IN_PLACE_POD_FIELDS
 
 
 def _path(field: str) -> Path:

@@ -1,4 +1,4 @@
-"""How long a resource may take: its option, its annotation, or ten minutes."""
+"""A resource's timeout: from its option, from its annotation, or ten minutes by default."""
 
 from typing import Any
 
@@ -10,10 +10,10 @@ Json = dict[str, Any]
 DEFAULT_TIMEOUT_SECONDS = 600.0
 
 
-def timeout_seconds(document: Json, given: float | None) -> float:
+def timeout_seconds(document: Json, custom_timeout: float | None) -> float:
     """Return the timeout: the resource option, or `pulumi.com/timeoutSeconds`, or 600 seconds."""
-    if given:
-        return given
+    if custom_timeout:
+        return custom_timeout
     text = annotation(document, "timeoutSeconds")
     if text is None:
         return DEFAULT_TIMEOUT_SECONDS

@@ -1,8 +1,8 @@
 """Updates objects by server-side apply.
 
-The first update takes two requests, because it first transfers the ownership of fields (see `ownership`).
-Later ones take one: the applied document has the object's uid, so that no read is needed to detect another
-object with its name.
+The first update takes two requests, because it first transfers the ownership of fields (see
+`field_ownership`). Later updates take one request. The applied document has the object's UID, so no read is
+needed to detect a different object with the same name.
 """
 
 from dataclasses import dataclass
@@ -15,8 +15,8 @@ from engine.kubernetes.objects.error_messages import UID_MISMATCH
 from engine.kubernetes.operations.field_ownership import (
     CREATE_MANAGER,
     owned_by,
+    transfer_all,
     transfer_by_index,
-    transfer_whole,
     without_defaults,
 )
 from engine.values import paths
@@ -24,7 +24,7 @@ from kubernetes_client.rest import Conflict, Invalid, NotFound
 
 Json = dict[str, Any]
 
-_NULL = 'Invalid value: "null"'
+_NULL_VALUE_ERROR = 'Invalid value: "null"'
 """Part of the server's rejection of an object that becomes empty by an apply (API server 1.34)."""
 
 
@@ -49,31 +49,31 @@ def update(
         return _replace(target, document, metadata["uid"])
     force = force or forced(document) or not metadata.get("managedFields")
     transfer = _OwnershipTransfer(target, manager, previous, metadata["uid"])
-    transfer.by_recorded(metadata)
+    transfer.transfer_from_recorded(metadata)
     if ignored:
         document = without_ignored(document, target.get(), ignored, manager)
     guarded = {**document, "metadata": {**document["metadata"], "uid": metadata["uid"]}}
     try:
         return _apply(target, guarded, manager, force)
     except Conflict as conflict:
-        # The recorded managedFields may be outdated, so read the present ones before giving up.
-        if UID_MISMATCH in conflict.message or not transfer.by_live():
+        # The recorded managedFields may be outdated, so read the current ones before giving up.
+        if UID_MISMATCH in conflict.message or not transfer.transfer_from_live():
             raise
         return _apply(target, guarded, manager, force)
-    except Invalid as refusal:
-        if _NULL not in refusal.message or not transfer.release_defaults(document):
+    except Invalid as error:
+        if _NULL_VALUE_ERROR not in error.message or not transfer.release_defaults(document):
             raise
         return _apply(target, guarded, manager, force)
 
 
 def forced(document: Json) -> bool:
-    """Return whether the program requests to take fields from their owners."""
+    """Return whether the program asks to take fields from their owners."""
     return is_true(document, "patchForce")
 
 
-def manager_of(document: Json, recorded: str | None, minted: str) -> str:
+def manager_of(document: Json, recorded: str | None, new_manager: str) -> str:
     """Return the field manager: from the annotation, the recorded one, or the new one."""
-    return annotation(document, "patchFieldManager") or recorded or minted
+    return annotation(document, "patchFieldManager") or recorded or new_manager
 
 
 def _apply(target: Target, document: Json, manager: str, force: bool) -> Json:
@@ -90,7 +90,7 @@ class _OwnershipTransfer:
     previous: str | None
     uid: str
 
-    def by_recorded(self, metadata: Json) -> None:
+    def transfer_from_recorded(self, metadata: Json) -> None:
         """Transfer ownership by the recorded metadata in one request.
 
         If it is outdated, use the live object.
@@ -98,17 +98,17 @@ class _OwnershipTransfer:
         patch = transfer_by_index(metadata, self.manager, self.previous)
         if patch is None:
             return
-        if not (patch and self._sent(patch)):
-            self.by_live()
+        if not (patch and self._try_patch(patch)):
+            self.transfer_from_live()
 
-    def by_live(self) -> bool:
-        """Transfer ownership by the present managedFields. Returns whether there was anything to transfer."""
+    def transfer_from_live(self) -> bool:
+        """Transfer ownership by the current managedFields. Returns whether anything was transferred."""
         for _ in range(3):  # controllers may write in between
-            metadata = _own(self.target, self.uid)["metadata"]
-            patch = transfer_whole(metadata, self.manager, self.previous)
+            metadata = _get_with_uid(self.target, self.uid)["metadata"]
+            patch = transfer_all(metadata, self.manager, self.previous)
             if patch is None:
                 return False
-            if self._sent(patch):
+            if self._try_patch(patch):
                 return True
         return False
 
@@ -118,11 +118,11 @@ class _OwnershipTransfer:
         If the owner of defaults in `spec` applied `spec: {}`, the server would remove them and convert the
         empty object to null.
         """
-        metadata = _own(self.target, self.uid)["metadata"]
+        metadata = _get_with_uid(self.target, self.uid)["metadata"]
         patch = without_defaults(metadata, self.manager, document)
-        return patch is not None and self._sent(patch)
+        return patch is not None and self._try_patch(patch)
 
-    def _sent(self, patch: list[Json]) -> bool:
+    def _try_patch(self, patch: list[Json]) -> bool:
         """Send the patch. Returns whether its tests succeeded."""
         try:
             self.target.cluster.client.patch(self.target.path, patch, "json")
@@ -131,13 +131,13 @@ class _OwnershipTransfer:
         return True
 
 
-def _own(target: Target, uid: str) -> Json:
+def _get_with_uid(target: Target, uid: str) -> Json:
     """Read the object with this uid. Raises NotFound if it does not exist or was replaced."""
     live = target.get()
-    found = live["metadata"]["uid"]
-    if found != uid:
+    live_uid = live["metadata"]["uid"]
+    if live_uid != uid:
         raise NotFound(
-            404, "NotFound", f"{target} was replaced by another object: its uid is {found}, not {uid}"
+            404, "NotFound", f"{target} was replaced by another object: its uid is {live_uid}, not {uid}"
         )
     return live
 
@@ -145,9 +145,9 @@ def _own(target: Target, uid: str) -> Json:
 def _replace(target: Target, document: Json, uid: str) -> Json:
     """Replace a CustomResourceDefinition.
 
-    Its lists have no merge keys, so that an apply cannot remove versions.
+    Its lists have no merge keys, so an apply cannot remove versions.
     """
-    live = _own(target, uid)["metadata"]
+    live = _get_with_uid(target, uid)["metadata"]
     metadata = {**document["metadata"], "resourceVersion": live["resourceVersion"], "uid": uid}
     return target.cluster.client.replace(
         target.path, {**document, "metadata": metadata}, fieldManager=CREATE_MANAGER
@@ -162,13 +162,13 @@ def without_ignored(document: Json, live: Json, ignored: tuple[str, ...], manage
         path = paths.parse(text)
         ours, others = owned_by(live["metadata"], path, manager)
         if others and not ours:
-            document = _with(document, path, None)
+            document = _with_value(document, path, None)
         elif (value := _value(writable, path)) is not None:
-            document = _with(document, path, value)
+            document = _with_value(document, path, value)
     return document
 
 
-def _with(document: Any, path: paths.Path, value: Any) -> Any:
+def _with_value(document: Any, path: paths.Path, value: Any) -> Any:
     """Return the document with the value at the path, or without the field if the value is None.
 
     Unchanged if the path does not exist.
@@ -177,12 +177,12 @@ def _with(document: Any, path: paths.Path, value: Any) -> Any:
     if isinstance(key, int):
         if not isinstance(document, list) or key >= len(document):
             return document
-        put = _with(document[key], tuple(rest), value) if rest else value
-        return [put if index == key else item for index, item in enumerate(document)]
+        new_item = _with_value(document[key], tuple(rest), value) if rest else value
+        return [new_item if index == key else item for index, item in enumerate(document)]
     if not isinstance(document, dict) or key not in document:
         return document
     if rest:
-        return {**document, key: _with(document[key], tuple(rest), value)}
+        return {**document, key: _with_value(document[key], tuple(rest), value)}
     others = {name: item for name, item in document.items() if name != key}
     return others if value is None else {**others, key: value}
 

@@ -1,10 +1,10 @@
-"""Creates and updates of resources and patches."""
+"""Creates and updates resources and patches."""
 
 import time
 from typing import Any
 
 from engine.kubernetes.objects import creation_id, recorded_state
-from engine.kubernetes.objects.addressing import KIND_PAUSES, Identity
+from engine.kubernetes.objects.addressing import KIND_RETRY_DELAYS, Identity
 from engine.kubernetes.objects.cluster import Target
 from engine.kubernetes.objects.provider_config import Settings
 from engine.kubernetes.operations import apply, patches
@@ -28,14 +28,14 @@ def create(
 ) -> Json:
     """Create the object, or apply the patch, and return the object.
 
-    A create waits a while for a missing namespace, and for the end of a predecessor that is being deleted (a
-    replaced Job whose deletion was not awaited). With the setting `upsert` an apply takes an existing object
-    over. Raises AlreadyExists, other ApiErrors and Unreachable.
+    A create retries while the namespace is missing. It also waits for an older object with the same name that
+    is being deleted, such as a replaced Job whose deletion was not awaited. With the `upsert` setting, an
+    apply takes over an existing object. Raises AlreadyExists, other ApiErrors and Unreachable.
     """
     if identity.patch:
         force = settings.patch_force or apply.forced(document)
         return patches.apply(target, document, manager=manager, previous=None, force=force)
-    for pause in (*KIND_PAUSES, None):
+    for delay in (*KIND_RETRY_DELAYS, None):
         try:
             if settings.upsert:
                 return target.cluster.client.patch(target.path, document, "apply", fieldManager=manager)
@@ -43,22 +43,27 @@ def create(
         except AlreadyExists:
             existing = _get(target)
             if existing is not None and _has_same_id(existing, document):
-                return existing  # made by an earlier attempt of this call, whose response was lost
-            if pause is None or not _name_becomes_free(target, existing, deadline):
+                return existing  # created by an earlier attempt of this call, whose response was lost
+            if delay is None or not _wait_for_free_name(target, existing, deadline):
                 raise
         except NotFound as error:
-            # Of Kubernetes' own kinds only the namespace can be what is missing for now.
-            lasting = target.kind.builtin and not error.message.startswith("namespaces ")
-            if lasting or pause is None or time.monotonic() + pause > deadline or target.canceled.wait(pause):
+            # For built-in kinds, only a missing namespace is a temporary error.
+            is_permanent = target.kind.builtin and not error.message.startswith("namespaces ")
+            if (
+                is_permanent
+                or delay is None
+                or time.monotonic() + delay > deadline
+                or target.canceled.wait(delay)
+            ):
                 raise
     raise AssertionError("unreachable")
 
 
 def find_created(target: Target, document: Json) -> Json | None:
-    """Return the object that the create of this document made; None if it made none.
+    """Return the object that the create of this document produced; None if there is none.
 
-    Earlier releases and Pulumi's CLI record no creation id. Their creates raise OwnerUnknown if the object
-    exists, unless its name was generated.
+    Earlier releases and Pulumi's CLI record no creation ID. For their creates, this raises OwnerUnknown if
+    the object exists, unless its name was generated.
     """
     live = _get(target)
     if live is None or "deletionTimestamp" in live["metadata"]:
@@ -78,12 +83,12 @@ def _get(target: Target) -> Json | None:
 
 
 def _has_same_id(live: Json, document: Json) -> bool:
-    wanted = creation_id.read(document)
-    return wanted is not None and creation_id.read(live) == wanted
+    expected_id = creation_id.read(document)
+    return expected_id is not None and creation_id.read(live) == expected_id
 
 
-def _name_becomes_free(target: Target, existing: Json | None, deadline: float) -> bool:
-    """Wait for the end of an object that is being deleted; say whether the name is free then."""
+def _wait_for_free_name(target: Target, existing: Json | None, deadline: float) -> bool:
+    """Wait until a terminating object is deleted. Returns whether the name is free."""
     if existing is None:
         return True
     if "deletionTimestamp" not in existing["metadata"]:

@@ -14,22 +14,24 @@ Json = dict[str, Any]
 
 logger = logging.getLogger(__name__)
 
-WAITED_FOR_ONLY_IF_ASKED = frozenset(
+SKIP_AWAIT_KINDS = frozenset(
     ("Namespace", "Pod", "ReplicationController", "DaemonSet", "Deployment", "StatefulSet", "Job")
 )
-"""Kinds whose deletion is not waited for with `pulumi.com/skipAwait`."""
+"""Kinds for which `pulumi.com/skipAwait` skips the wait for deletion."""
 
 WATCH_SECONDS = 10.0
-"""How long one watch lasts before the object is looked for again: a connection may have died in silence, and
-the wait may have been cancelled."""
+"""Seconds that one watch lasts before the object is read again.
+
+The connection may have been dropped silently, or the wait may have been canceled.
+"""
 
 _POLL_SECONDS = 1.0
 
-COLLECTOR_PAUSES = (0.02, 0.03)
-"""Seconds between reads of an object that only the garbage collector holds, before it is watched.
+COLLECTOR_POLL_DELAYS = (0.02, 0.03)
+"""Seconds between reads of an object that waits only for the garbage collector, before a watch.
 
-The collector takes some 20 to 60 ms. A read reuses a pooled connection, while a watch uses up one, whose
-handshake costs as much as five reads. If many deletions wait for the collector, reads are useless, so there
+The collector takes about 20 to 60 ms. A read reuses a pooled connection. A watch consumes a connection, whose
+handshake costs as much as five reads. Reads do not help if many deletions wait for the collector, so there
 are only two.
 """
 
@@ -47,82 +49,85 @@ def delete(target: Target, *, uid: str | None, policy: str, wait: bool, timeout:
     if uid:
         options["preconditions"] = {"uid": uid}
     try:
-        answer = target.cluster.client.delete(target.path, options)
+        response = target.cluster.client.delete(target.path, options)
     except NotFound:
         return
     except Conflict as conflict:
         if "precondition" in conflict.message:
             return
         raise
-    if wait and "deletionTimestamp" in (answer.get("metadata") or {}):
-        wait_until_gone(target, answer, deadline, timeout)
+    if wait and "deletionTimestamp" in (response.get("metadata") or {}):
+        wait_until_gone(target, response, deadline, timeout)
 
 
-def wait_until_gone(target: Target, lingering: Json, deadline: float, timeout: float) -> None:
+def wait_until_gone(target: Target, terminating: Json, deadline: float, timeout: float) -> None:
     """Wait until an object that is being deleted is gone.
 
     Raises ProviderError at `deadline` (in seconds of time.monotonic) or if the wait is canceled. `timeout` is
     the number of seconds in the message.
     """
-    seen = _after_collection(target, lingering, deadline)
-    if seen is None:
+    live = _poll_garbage_collection(target, terminating, deadline)
+    if live is None:
         return
     with waiting():
-        _watch_until_gone(target, seen, deadline, timeout)
+        _watch_until_gone(target, live, deadline, timeout)
 
 
-def _watch_until_gone(target: Target, lingering: Json, deadline: float, timeout: float) -> None:
-    uid = lingering["metadata"]["uid"]
-    seen: Json | None = lingering
-    while seen is not None:
-        _report_finalizers(target, seen)
+def _watch_until_gone(target: Target, terminating: Json, deadline: float, timeout: float) -> None:
+    uid = terminating["metadata"]["uid"]
+    live: Json | None = terminating
+    while live is not None:
+        _report_finalizers(target, live)
         remaining = deadline - time.monotonic()
         if remaining <= 0:
-            raise ProviderError(_overdue(target, seen, timeout))
+            raise ProviderError(_timeout_message(target, live, timeout))
         if target.canceled.is_set():
             raise ProviderError(f"waiting for the deletion of {target} was canceled; the deletion continues")
-        if _saw_deletion(target, seen, min(remaining, WATCH_SECONDS)):
+        if _watch_for_deletion(target, live, min(remaining, WATCH_SECONDS)):
             return
-        seen = _present(target, uid)
+        live = _get_if_same_uid(target, uid)
 
 
-def _after_collection(target: Target, lingering: Json, deadline: float) -> Json | None:
-    """Return the object if it still exists after the usual time of the garbage collector.
+def _poll_garbage_collection(target: Target, terminating: Json, deadline: float) -> Json | None:
+    """Return the object if it still exists after the usual time for garbage collection.
 
-    Returns at once if a controller's finalizer holds it, because that takes longer.
+    Returns immediately if the object has a controller's finalizer, because that takes longer.
     """
-    uid, finalizers = lingering["metadata"]["uid"], lingering["metadata"].get("finalizers")
+    uid, finalizers = terminating["metadata"]["uid"], terminating["metadata"].get("finalizers")
     if not finalizers:  # its last event may have been sent already
-        return _present(target, uid)
-    seen: Json | None = lingering
-    for pause in COLLECTOR_PAUSES:
-        if seen is None or _finalizers(seen) or time.monotonic() + pause > deadline:
+        return _get_if_same_uid(target, uid)
+    live: Json | None = terminating
+    for delay in COLLECTOR_POLL_DELAYS:
+        if live is None or _finalizers(live) or time.monotonic() + delay > deadline:
             break
-        time.sleep(pause)
+        time.sleep(delay)
         try:
-            seen = _present(target, uid)
+            live = _get_if_same_uid(target, uid)
         except (ApiError, Unreachable):
-            break  # no permission, or the server restarts: the watch will find out
-    return seen
+            break  # no permission, or the server is restarting: fall back to the watch
+    return live
 
 
-def _present(target: Target, uid: str) -> Json | None:
+def _get_if_same_uid(target: Target, uid: str) -> Json | None:
     """Read the object; None if it does not exist or has another uid."""
     try:
-        found = target.get()
+        live = target.get()
     except NotFound:
         return None
-    return found if found["metadata"]["uid"] == uid else None
+    return live if live["metadata"]["uid"] == uid else None
 
 
-def _saw_deletion(target: Target, lingering: Json, seconds: float) -> bool:
+def _watch_for_deletion(target: Target, terminating: Json, seconds: float) -> bool:
     """Watch the object from its last known version. Returns whether it was deleted."""
-    metadata = lingering["metadata"]
+    metadata = terminating["metadata"]
     events = target.cluster.client.watch(
         target.collection, metadata["resourceVersion"], seconds=seconds, fields=f"metadata.name={target.name}"
     )
     try:
-        return any(kind == "DELETED" and seen["metadata"]["uid"] == metadata["uid"] for kind, seen in events)
+        return any(
+            kind == "DELETED" and event_object["metadata"]["uid"] == metadata["uid"]
+            for kind, event_object in events
+        )
     except Gone:
         return False
     except (ApiError, Unreachable):
@@ -132,9 +137,9 @@ def _saw_deletion(target: Target, lingering: Json, seconds: float) -> bool:
         events.close()
 
 
-def _report_finalizers(target: Target, lingering: Json) -> None:
+def _report_finalizers(target: Target, terminating: Json) -> None:
     """Report the finalizers that delay a deletion, before the timeout."""
-    if blocking := _finalizers(lingering):
+    if blocking := _finalizers(terminating):
         progress.report(f"waiting for finalizers: {', '.join(blocking)}")
         logger.warning("deletion of %s is waiting for finalizers: %s", target, ", ".join(blocking))
 
@@ -146,8 +151,8 @@ def _finalizers(document: Json) -> list[str]:
     ]
 
 
-def _overdue(target: Target, lingering: Json, timeout: float) -> str:
-    finalizers = _finalizers(lingering)
+def _timeout_message(target: Target, terminating: Json, timeout: float) -> str:
+    finalizers = _finalizers(terminating)
     cause = (
         f"its finalizers {finalizers} are still set; check the controllers that remove them"
         if finalizers

@@ -19,77 +19,77 @@ CREATE_MANAGER = "pulumi-kubernetes"
 
 _UPDATE_MANAGERS = ("kubectl", "before-first-apply", CREATE_MANAGER, "pulumi-resource-kubernetes")
 _APPLY_MANAGERS = ("kubectl",)
-# All are prefixes, as for pulumi-kubernetes: kubectl's commands have names of their own, as kubectl-label.
+# These are prefixes, as in pulumi-kubernetes, because kubectl commands use names such as kubectl-label.
 
 
 def transfer_by_index(metadata: Json, manager: str, previous: str | None = None) -> list[Json] | None:
     """Return the JSON patch that transfers a single entry, based on recorded metadata.
 
-    None if there is nothing to transfer. An empty list if present metadata is needed (`transfer_whole`). The
-    server rejects the patch with 422 if the entry has moved or the object was replaced.
+    Returns None if there is nothing to transfer, and an empty list if current metadata is needed
+    (`transfer_all`). The server rejects the patch with 422 if the entry has moved or the object was replaced.
     """
     entries = metadata.get("managedFields") or []
-    moving = [index for index, entry in enumerate(entries) if _moves(entry, manager, previous)]
-    if not moving:
+    to_transfer = [index for index, entry in enumerate(entries) if _should_transfer(entry, manager, previous)]
+    if not to_transfer:
         return None
-    if len(moving) > 1 or any(_is_ours(entry, manager) for entry in entries):
+    if len(to_transfer) > 1 or any(_is_ours(entry, manager) for entry in entries):
         return []
-    index, entry = moving[0], entries[moving[0]]
-    place = f"/metadata/managedFields/{index}"
+    index, entry = to_transfer[0], entries[to_transfer[0]]
+    entry_path = f"/metadata/managedFields/{index}"
     patch = [
         {"op": "test", "path": "/metadata/uid", "value": metadata.get("uid")},
-        {"op": "test", "path": f"{place}/manager", "value": entry["manager"]},
-        {"op": "test", "path": f"{place}/operation", "value": entry["operation"]},
-        {"op": "replace", "path": f"{place}/manager", "value": manager},
-        {"op": "replace", "path": f"{place}/operation", "value": "Apply"},
+        {"op": "test", "path": f"{entry_path}/manager", "value": entry["manager"]},
+        {"op": "test", "path": f"{entry_path}/operation", "value": entry["operation"]},
+        {"op": "replace", "path": f"{entry_path}/manager", "value": manager},
+        {"op": "replace", "path": f"{entry_path}/operation", "value": "Apply"},
     ]
     fields = entry.get("fieldsV1") or {}
-    if (kept := _release_creation_id(fields)) != fields:
+    if (released := _release_creation_id(fields)) != fields:
         patch += [
-            {"op": "test", "path": f"{place}/fieldsV1", "value": fields},
-            {"op": "replace", "path": f"{place}/fieldsV1", "value": kept},
+            {"op": "test", "path": f"{entry_path}/fieldsV1", "value": fields},
+            {"op": "replace", "path": f"{entry_path}/fieldsV1", "value": released},
         ]
     return patch
 
 
-def transfer_whole(metadata: Json, manager: str, previous: str | None = None) -> list[Json] | None:
+def transfer_all(metadata: Json, manager: str, previous: str | None = None) -> list[Json] | None:
     """Return the JSON patch that merges all entries to transfer into one; None if there are none.
 
     `metadata` must be current: the server rejects the patch with 422 if the resourceVersion has changed.
     """
     entries = metadata.get("managedFields") or []
-    moving = [entry for entry in entries if _moves(entry, manager, previous)]
-    if not moving:
+    to_transfer = [entry for entry in entries if _should_transfer(entry, manager, previous)]
+    if not to_transfer:
         return None
     ours = [entry for entry in entries if _is_ours(entry, manager)]
     fields: Json = {}
-    for entry in ours + moving:
+    for entry in ours + to_transfer:
         fields = _union(fields, _release_creation_id(entry.get("fieldsV1") or {}))
-    joined = {**(ours or moving)[0], "manager": manager, "operation": "Apply", "fieldsV1": fields}
-    rest = [entry for entry in entries if entry not in moving and entry not in ours]
+    merged = {**(ours or to_transfer)[0], "manager": manager, "operation": "Apply", "fieldsV1": fields}
+    rest = [entry for entry in entries if entry not in to_transfer and entry not in ours]
     return [
         {"op": "test", "path": "/metadata/resourceVersion", "value": metadata.get("resourceVersion")},
-        {"op": "replace", "path": "/metadata/managedFields", "value": [joined, *rest]},
+        {"op": "replace", "path": "/metadata/managedFields", "value": [merged, *rest]},
     ]
 
 
 def without_defaults(metadata: Json, manager: str, document: Json) -> list[Json] | None:
-    """Return the JSON patch that releases the manager's fields inside objects that are declared as empty.
+    """Return the JSON patch that releases the manager's fields inside objects declared as empty.
 
-    None if there are no such fields. `metadata` must be current, as for `transfer_whole`.
+    Returns None if there are no such fields. `metadata` must be current, as for `transfer_all`.
     """
     entries = metadata.get("managedFields") or []
-    kept = [
-        {**entry, "fieldsV1": _declared(entry.get("fieldsV1") or {}, document)}
+    new_entries = [
+        {**entry, "fieldsV1": _without_empty_objects(entry.get("fieldsV1") or {}, document)}
         if _is_ours(entry, manager)
         else entry
         for entry in entries
     ]
-    if kept == entries:
+    if new_entries == entries:
         return None
     return [
         {"op": "test", "path": "/metadata/resourceVersion", "value": metadata.get("resourceVersion")},
-        {"op": "replace", "path": "/metadata/managedFields", "value": kept},
+        {"op": "replace", "path": "/metadata/managedFields", "value": new_entries},
     ]
 
 
@@ -102,7 +102,7 @@ def owned_by(metadata: Json, path: Path, manager: str) -> tuple[bool, bool]:
     ours = others = False
     keys = tuple(str(key) for key in itertools.takewhile(lambda key: isinstance(key, str), path))
     for entry in metadata.get("managedFields") or []:
-        if _holds(entry.get("fieldsV1") or {}, keys):
+        if _contains_path(entry.get("fieldsV1") or {}, keys):
             ours, others = ours or _is_ours(entry, manager), others or not _is_ours(entry, manager)
     return ours, others
 
@@ -124,19 +124,21 @@ def _release_creation_id(fields: Json) -> Json:
 
 
 def _without(fields: Json, key: str) -> Json:
-    return {name: below for name, below in fields.items() if name != key}
+    return {name: children for name, children in fields.items() if name != key}
 
 
-def _declared(fields: Json, document: Json) -> Json:
+def _without_empty_objects(fields: Json, document: Json) -> Json:
     """Return the owned fields without those inside objects that are empty in the document."""
     values = {f"f:{key}": value for key, value in document.items() if isinstance(value, dict)}
     return {
-        key: (_declared(below, values[key]) if values[key] else {}) if key in values else below
-        for key, below in fields.items()
+        key: (_without_empty_objects(children, values[key]) if values[key] else {})
+        if key in values
+        else children
+        for key, children in fields.items()
     }
 
 
-def _moves(entry: Json, manager: str, previous: str | None) -> bool:
+def _should_transfer(entry: Json, manager: str, previous: str | None) -> bool:
     if entry.get("subresource") or _is_ours(entry, manager):
         return False
     name, operation = str(entry.get("manager")), entry.get("operation")
@@ -150,7 +152,7 @@ def _is_ours(entry: Json, manager: str) -> bool:
     return same and not entry.get("subresource")
 
 
-def _holds(fields: Json, keys: tuple[str, ...]) -> bool:
+def _contains_path(fields: Json, keys: tuple[str, ...]) -> bool:
     for key in keys:
         if f"f:{key}" not in fields:
             return False

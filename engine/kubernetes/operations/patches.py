@@ -1,7 +1,7 @@
 """Patch resources (`DeploymentPatch`), which set fields of objects that are managed elsewhere.
 
-They use server-side apply with their own field manager. Deleting one releases its fields, and the object
-stays. Unlike other resources they identify the object by name instead of uid, so that a recreated object is
+They use server-side apply with their own field manager. Deleting a patch releases its fields and keeps the
+object. Unlike other resources, patches identify the object by name instead of UID, so a recreated object is
 patched again.
 """
 
@@ -20,7 +20,7 @@ Json = dict[str, Any]
 def manager_of(urn: str, document: Json, recorded: str | None) -> str:
     """Return the field manager: from the annotation, the recorded one, or one derived from the URN.
 
-    Because of the URN, a patch without a response is repeated with the same manager.
+    Deriving it from the URN means that a patch whose response was lost is retried with the same manager.
     """
     digest = hashlib.sha256(urn.encode()).hexdigest()[:8]
     return annotation(document, "patchFieldManager") or recorded or f"pulumi-kubernetes-{digest}"

@@ -8,7 +8,7 @@ from typing import Any
 
 from engine.kubernetes.objects import recorded_state
 from engine.kubernetes.objects.cluster import Target
-from engine.kubernetes.objects.error_messages import explained
+from engine.kubernetes.objects.error_messages import provider_error
 from engine.kubernetes.operations.field_ownership import CREATE_MANAGER
 from engine.provider import Properties
 from kubernetes_client.rest import AlreadyExists, ApiError, Forbidden, NotFound, Unreachable
@@ -32,13 +32,13 @@ def create(target: Target, document: Json, inputs: Properties) -> Properties:
     except (Forbidden, NotFound, AlreadyExists):
         return inputs
     except (ApiError, Unreachable) as error:
-        if _takes_no_dry_run(error):
+        if _rejects_dry_run(error):
             return inputs
-        raise explained(error, "create", target) from error
+        raise provider_error(error, "create", target) from error
     outputs = recorded_state.outputs_of(
         live, inputs, manager=recorded_state.new_manager(), initial_api_version=document["apiVersion"]
     )
-    return recorded_state.unsettled(outputs, new=True)
+    return recorded_state.without_server_fields(outputs, new=True)
 
 
 def update(
@@ -52,27 +52,27 @@ def update(
     live = recorded_state.recorded_live(recorded)
     local = recorded_state.preview_outputs(live, recorded_state.recorded_inputs(recorded), news)
     manager = str(recorded.get(recorded_state.FIELD_MANAGER) or recorded_state.new_manager())
-    force = force or _is_fresh(live)
+    force = force or _is_owned_by_create_manager(live)
     query = {"fieldManager": manager, "dryRun": "All"} | ({"force": "true"} if force else {})
     try:
         result = target.cluster.client.patch(target.path, document, "apply", **query)
     except Forbidden:
         return local
     except (ApiError, Unreachable) as error:
-        if _takes_no_dry_run(error):
+        if _rejects_dry_run(error):
             return local
-        raise explained(error, "update", target) from error
+        raise provider_error(error, "update", target) from error
     initial = str(recorded.get(recorded_state.INITIAL_API_VERSION) or document["apiVersion"])
-    return recorded_state.unsettled(
+    return recorded_state.without_server_fields(
         recorded_state.outputs_of(result, news, manager=manager, initial_api_version=initial)
     )
 
 
-def _is_fresh(live: Json) -> bool:
-    """Return whether the manager of creates still owns fields."""
+def _is_owned_by_create_manager(live: Json) -> bool:
+    """Return whether the field manager used for creates still owns fields."""
     entries = (live.get("metadata") or {}).get("managedFields") or []
     return any(entry.get("manager") == CREATE_MANAGER for entry in entries)
 
 
-def _takes_no_dry_run(error: ApiError | Unreachable) -> bool:
+def _rejects_dry_run(error: ApiError | Unreachable) -> bool:
     return isinstance(error, ApiError) and _NO_DRY_RUN in error.message.lower().replace("-", " ")

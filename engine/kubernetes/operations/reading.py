@@ -12,10 +12,10 @@ Json = dict[str, Any]
 
 SINGLE_READS = 4
 """Number of objects of a collection that are read one by one before the collection is listed."""
-PAGE = 500
+PAGE_SIZE = 500
 READS_PER_PAGE = 50
 """Reads that justify one more page. A page costs about as much as 50 single reads."""
-FRESH_SECONDS = 10.0
+CACHE_SECONDS = 10.0
 """Seconds for which listed objects are used."""
 
 
@@ -47,10 +47,10 @@ class Reader:
         collection = self._collection(target)
         with collection.lock:
             collection.asked += 1
-            found = self._listed(collection, target) if collection.asked > SINGLE_READS else None
-        return target.get() if found is None else found
+            cached = self._get_from_list(collection, target) if collection.asked > SINGLE_READS else None
+        return target.get() if cached is None else cached
 
-    def forget(self, target: Target) -> None:
+    def invalidate(self, target: Target) -> None:
         """Drop the listed objects of a collection after a write."""
         collection = self._collection(target)
         with collection.lock:
@@ -61,30 +61,34 @@ class Reader:
         with self._lock:
             return self._collections.setdefault(target.collection, _Collection())
 
-    def _listed(self, collection: _Collection, target: Target) -> Json | None:
+    def _get_from_list(self, collection: _Collection, target: Target) -> Json | None:
         """Return the object from the listing. Reads further pages if this is cheaper than single reads."""
-        if time.monotonic() - collection.listed_at > FRESH_SECONDS:
+        if time.monotonic() - collection.listed_at > CACHE_SECONDS:
             collection.found, collection.token, collection.pages = {}, "", 0
             self._read_page(collection, target)
-        while target.name not in collection.found and collection.token and self._pays(collection):
+        while (
+            target.name not in collection.found
+            and collection.token
+            and self._is_next_page_cheaper(collection)
+        ):
             self._read_page(collection, target)
         return collection.found.pop(target.name, None)
 
-    def _pays(self, collection: _Collection) -> bool:
+    def _is_next_page_cheaper(self, collection: _Collection) -> bool:
         return collection.pages * READS_PER_PAGE < collection.asked
 
     def _read_page(self, collection: _Collection, target: Target) -> None:
         """Read the next page."""
         if not collection.pages:
             collection.listed_at = time.monotonic()
-        page = {"limit": str(PAGE)} | ({"continue": collection.token} if collection.token else {})
+        page = {"limit": str(PAGE_SIZE)} | ({"continue": collection.token} if collection.token else {})
         try:
             listing = target.cluster.client.list(target.collection, **page)
-        except ApiError:  # no permission to list, or an expired token: read each object by itself
+        except ApiError:  # no permission to list, or an expired token: read objects individually
             collection.token = ""
             return
-        head = {"apiVersion": target.kind.api_version, "kind": target.kind.kind}
-        items = {item["metadata"]["name"]: {**head, **item} for item in listing.get("items") or []}
+        type_fields = {"apiVersion": target.kind.api_version, "kind": target.kind.kind}
+        items = {item["metadata"]["name"]: {**type_fields, **item} for item in listing.get("items") or []}
         collection.found |= items
         collection.token = listing["metadata"].get("continue") or ""
         collection.pages += 1

@@ -12,20 +12,20 @@ Json = dict[str, Any]
 
 
 @dataclass(frozen=True)
-class Verdict:
-    """Whether an object is ready or has failed for good, and the reasons."""
+class Readiness:
+    """Whether an object is ready or has failed permanently, and the reasons."""
 
     ready: bool
     reasons: tuple[str, ...] = ()
     failed: bool = False
 
 
-READY = Verdict(True)
+READY = Readiness(True)
 
 
-def unready(*reasons: str) -> Verdict:
-    """Return the verdict for an object that is not ready yet."""
-    return Verdict(False, tuple(reason for reason in reasons if reason))
+def unready(*reasons: str) -> Readiness:
+    """Return the result for an object that is not ready yet."""
+    return Readiness(False, tuple(reason for reason in reasons if reason))
 
 
 class Lookup(Protocol):
@@ -38,7 +38,7 @@ class Lookup(Protocol):
         """Return one object; None if it does not exist."""
 
 
-Judge = Callable[[Json, Lookup], Verdict]
+ReadinessCheck = Callable[[Json, Lookup], Readiness]
 
 
 @dataclass(frozen=True)
@@ -46,11 +46,11 @@ class Rule:
     """The readiness rule of a kind.
 
     `limit_seconds` overrides the resource's timeout. `related` means that the rule depends on other objects,
-    so that it must be checked again even if this object does not change. `patient` restarts the timeout after
-    each change of the object.
+    so it must be checked again even if this object does not change. `patient` restarts the timeout after each
+    change of the object.
     """
 
-    judge: Judge
+    judge: ReadinessCheck
     limit_seconds: float | None = None
     related: bool = False
     patient: bool = False
@@ -63,8 +63,8 @@ def rule_for(api_version: str, kind: str) -> Rule | None:
 
 def condition(document: Json, name: str) -> Json:
     """Return a status condition by type. Empty if it is missing."""
-    found: list[Json] = _status(document).get("conditions") or []
-    return next((item for item in found if item.get("type") == name), {})
+    conditions: list[Json] = _status(document).get("conditions") or []
+    return next((item for item in conditions if item.get("type") == name), {})
 
 
 def is_observed(document: Json) -> bool:
@@ -76,31 +76,31 @@ def is_observed(document: Json) -> bool:
     return observed is None or observed >= document["metadata"].get("generation", 0)
 
 
-def generic(document: Json, _: Lookup) -> Verdict:
+def generic(document: Json, _: Lookup) -> Readiness:
     """Check an object without a rule of its own by its Ready, Reconciling and Stalled conditions."""
     if not is_observed(document):
         return unready("its controller has not processed the newest generation")
     for name, bad in (("Reconciling", "True"), ("Stalled", "True"), ("Ready", "False"), ("Ready", "Unknown")):
         if condition(document, name).get("status") == bad:
-            return unready(_described(condition(document, name)))
+            return unready(_describe_condition(condition(document, name)))
     return READY
 
 
-def _deployment(document: Json, lookup: Lookup) -> Verdict:
+def _deployment(document: Json, lookup: Lookup) -> Readiness:
     if (_status(document).get("observedGeneration") or 0) < document["metadata"].get("generation", 0):
         return unready("the deployment's controller has not processed the newest generation")
     available, progressing = condition(document, "Available"), condition(document, "Progressing")
     if available.get("status") != "True":
-        return unready(_described(available), "Minimum number of live Pods was not attained")
+        return unready(_describe_condition(available), "Minimum number of live Pods was not attained")
     revision = _revision(document)
     if revision != "1" and progressing.get("reason") != "NewReplicaSetAvailable":
-        return unready(_described(progressing))
+        return unready(_describe_condition(progressing))
     replica_set = _newest_replica_set(document, lookup, revision)
     if replica_set is None:
         return unready(f"the ReplicaSet of revision {revision} was not found")
-    wanted, ready = _replicas(replica_set), _status(replica_set).get("readyReplicas") or 0
-    if ready < wanted:
-        return unready(f"{ready} of {wanted} Pods of the newest ReplicaSet are ready")
+    desired, ready = _replicas(replica_set), _status(replica_set).get("readyReplicas") or 0
+    if ready < desired:
+        return unready(f"{ready} of {desired} Pods of the newest ReplicaSet are ready")
     return _claims(document, lookup)
 
 
@@ -115,7 +115,7 @@ def _newest_replica_set(document: Json, lookup: Lookup, revision: str) -> Json |
     return None
 
 
-def _claims(document: Json, lookup: Lookup) -> Verdict:
+def _claims(document: Json, lookup: Lookup) -> Readiness:
     volumes = document["spec"]["template"].get("spec", {}).get("volumes") or []
     names = [
         volume["persistentVolumeClaim"]["claimName"]
@@ -126,43 +126,47 @@ def _claims(document: Json, lookup: Lookup) -> Verdict:
     return unready(f"PersistentVolumeClaims are not bound: {', '.join(unbound)}") if unbound else READY
 
 
-def _stateful_set(document: Json, _: Lookup) -> Verdict:
-    status, wanted = _status(document), _replicas(document)
+def _stateful_set(document: Json, _: Lookup) -> Readiness:
+    status, desired = _status(document), _replicas(document)
     if not is_observed(document) or status.get("observedGeneration") is None:
         return unready("the controller has not processed the newest generation")
     on_delete = (document["spec"].get("updateStrategy") or {}).get("type") == "OnDelete"
-    counted: tuple[str, ...] = ("replicas", "readyReplicas")
+    count_fields: tuple[str, ...] = ("replicas", "readyReplicas")
     if not (on_delete and document["metadata"].get("generation", 1) > 1):
-        counted += ("currentReplicas",)
+        count_fields += ("currentReplicas",)
         if status.get("currentRevision") != status.get("updateRevision"):
             return unready("Pods of the old revision still have to be replaced")
-    short = [
-        f"{status.get(name) or 0} of {wanted} {name}" for name in counted if (status.get(name) or 0) != wanted
+    mismatches = [
+        f"{status.get(name) or 0} of {desired} {name}"
+        for name in count_fields
+        if (status.get(name) or 0) != desired
     ]
-    return unready(*short) if short else READY
+    return unready(*mismatches) if mismatches else READY
 
 
-def _daemon_set(document: Json, _: Lookup) -> Verdict:
+def _daemon_set(document: Json, _: Lookup) -> Readiness:
     status = _status(document)
     if (status.get("observedGeneration") or 0) < document["metadata"].get("generation", 0):
         return unready("the controller has not processed the newest generation")
-    wanted = status.get("desiredNumberScheduled") or 0
-    counted = ("currentNumberScheduled", "updatedNumberScheduled", "numberAvailable", "numberReady")
-    short = [
-        f"{status.get(name) or 0} of {wanted} {name}" for name in counted if (status.get(name) or 0) < wanted
+    desired = status.get("desiredNumberScheduled") or 0
+    count_fields = ("currentNumberScheduled", "updatedNumberScheduled", "numberAvailable", "numberReady")
+    shortfalls = [
+        f"{status.get(name) or 0} of {desired} {name}"
+        for name in count_fields
+        if (status.get(name) or 0) < desired
     ]
-    return unready(*short) if short else READY
+    return unready(*shortfalls) if shortfalls else READY
 
 
-def _job(document: Json, _: Lookup) -> Verdict:
+def _job(document: Json, _: Lookup) -> Readiness:
     failed = condition(document, "Failed")
     if failed.get("status") == "True":
-        return Verdict(False, (_described(failed),), failed=True)
+        return Readiness(False, (_describe_condition(failed),), failed=True)
     complete = _status(document).get("startTime") and condition(document, "Complete").get("status") == "True"
     return READY if complete else unready("the Job has not completed")
 
 
-def _pod(document: Json, _: Lookup) -> Verdict:
+def _pod(document: Json, _: Lookup) -> Readiness:
     if _phase(document) == "Succeeded":
         return READY
     missing = [
@@ -171,10 +175,10 @@ def _pod(document: Json, _: Lookup) -> Verdict:
         for name in ("PodScheduled", "Initialized", "Ready")
         if condition(document, name).get("status") != "True"
     ]
-    return unready(*map(_described, missing), *pod_problems([document])) if missing else READY
+    return unready(*map(_describe_condition, missing), *pod_problems([document])) if missing else READY
 
 
-def _service(document: Json, lookup: Lookup) -> Verdict:
+def _service(document: Json, lookup: Lookup) -> Readiness:
     spec = document["spec"]
     if spec.get("type") == "LoadBalancer" and not (_status(document).get("loadBalancer") or {}).get(
         "ingress"
@@ -194,7 +198,7 @@ def _service(document: Json, lookup: Lookup) -> Verdict:
     )
 
 
-def _ingress(document: Json, lookup: Lookup) -> Verdict:
+def _ingress(document: Json, lookup: Lookup) -> Readiness:
     if not (_status(document).get("loadBalancer") or {}).get("ingress"):
         return unready("no address was assigned to the Ingress")
     rules = document["spec"].get("rules") or []
@@ -212,13 +216,13 @@ def _ingress(document: Json, lookup: Lookup) -> Verdict:
     )
 
 
-def _volume(document: Json, _: Lookup) -> Verdict:
+def _volume(document: Json, _: Lookup) -> Readiness:
     return (
         READY if _phase(document) in ("Available", "Bound") else unready(f"its phase is {_phase(document)}")
     )
 
 
-def _claim(document: Json, lookup: Lookup) -> Verdict:
+def _claim(document: Json, lookup: Lookup) -> Readiness:
     if _phase(document) == "Bound":
         return READY
     class_name = document["spec"].get("storageClassName")
@@ -228,12 +232,12 @@ def _claim(document: Json, lookup: Lookup) -> Verdict:
     return unready(f"its phase is {_phase(document) or 'not reported'}")
 
 
-def _replication_controller(document: Json, _: Lookup) -> Verdict:
-    available, wanted = _status(document).get("availableReplicas") or 0, _replicas(document)
-    return READY if available == wanted else unready(f"{available} of {wanted} replicas are available")
+def _replication_controller(document: Json, _: Lookup) -> Readiness:
+    available, desired = _status(document).get("availableReplicas") or 0, _replicas(document)
+    return READY if available == desired else unready(f"{available} of {desired} replicas are available")
 
 
-def _quota(document: Json, _: Lookup) -> Verdict:
+def _quota(document: Json, _: Lookup) -> Readiness:
     hard = document.get("spec", {}).get("hard") or {}
     stored = _status(document).get("hard") or {}
     same = {key: quantity(value) for key, value in hard.items()} == {
@@ -242,17 +246,17 @@ def _quota(document: Json, _: Lookup) -> Verdict:
     return READY if same else unready("status.hard does not equal spec.hard yet")
 
 
-def _secret(document: Json, _: Lookup) -> Verdict:
+def _secret(document: Json, _: Lookup) -> Readiness:
     waiting = document.get("type") == "kubernetes.io/service-account-token" and not document.get("data")
     return unready("the token has not been populated") if waiting else READY
 
 
-def _definition(document: Json, _: Lookup) -> Verdict:
+def _definition(document: Json, _: Lookup) -> Readiness:
     established = condition(document, "Established")
     return (
         READY
         if established.get("status") == "True"
-        else unready(_described(established) or "not established")
+        else unready(_describe_condition(established) or "not established")
     )
 
 
@@ -285,7 +289,7 @@ def _container_problem(state: Json) -> str:
     return f"container {state.get('name')}: {'; '.join(parts)}" if parts else ""
 
 
-def _described(item: Json) -> str:
+def _describe_condition(item: Json) -> str:
     if not item:
         return ""
     return f"[{item.get('reason') or item.get('type')}] {item.get('message') or ''}".strip()

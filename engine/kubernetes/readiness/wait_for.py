@@ -53,16 +53,16 @@ def _condition(text: str) -> Condition:
             f"the annotation pulumi.com/waitFor is {text!r}; it must be jsonpath={{.path}}, "
             "jsonpath={.path}=value, condition=Type or condition=Type=Status"
         )
-    steps, wanted = _steps(match[1]), match[2]
-    return lambda document: _matches(document, steps, wanted)
+    steps, expected = _steps(match[1]), match[2]
+    return lambda document: _matches(document, steps, expected)
 
 
 def _has_condition(document: Json, name: str, status: str) -> bool:
-    found = (document.get("status") or {}).get("conditions") or []
+    status_conditions = (document.get("status") or {}).get("conditions") or []
     return any(
         str(item.get("type", "")).lower() == name.lower()
         and str(item.get("status", "")).lower() == status.lower()
-        for item in found
+        for item in status_conditions
     )
 
 
@@ -79,20 +79,20 @@ def _steps(path: str) -> list[re.Match[str]]:
     return steps
 
 
-def _matches(document: Json, steps: list[re.Match[str]], wanted: str | None) -> bool:
+def _matches(document: Json, steps: list[re.Match[str]], expected: str | None) -> bool:
     values: list[Any] = [document]
     for step in steps:
-        values = [found for value in values for found in _select(value, step)]
-    if wanted is None:
+        values = [selected for value in values for selected in _select(value, step)]
+    if expected is None:
         return bool(values)
-    return any(_text(value) == wanted.strip("'\"") for value in values)
+    return any(_text(value) == expected.strip("'\"") for value in values)
 
 
 def _select(value: Any, step: re.Match[str]) -> list[Any]:
     """Return the values that one step selects. Only a filter can select several."""
     if step["index"] is not None:
-        inside = isinstance(value, list) and -len(value) <= int(step["index"]) < len(value)
-        return [value[int(step["index"])]] if inside else []
+        in_range = isinstance(value, list) and -len(value) <= int(step["index"]) < len(value)
+        return [value[int(step["index"])]] if in_range else []
     if step["field"] is not None:
         items = value if isinstance(value, list) else []
         return [

@@ -12,10 +12,10 @@ from engine.kubernetes.objects.annotations import annotation, is_true
 from engine.kubernetes.objects.cluster import Cluster, Target
 from engine.kubernetes.readiness.rules import (
     READY,
-    Judge,
     Lookup,
+    Readiness,
+    ReadinessCheck,
     Rule,
-    Verdict,
     generic,
     is_observed,
     pod_problems,
@@ -30,14 +30,16 @@ from kubernetes_client.selectors import selector_text
 Json = dict[str, Any]
 
 WATCH_SECONDS = 10.0
-"""Seconds for which one watch lasts, and a canceled wait may continue."""
+"""Seconds that one watch lasts. A canceled wait can continue for this long."""
 RELATED_SECONDS = 2.0
 """Seconds between checks of an object whose readiness depends on others."""
 
 _POLL_SECONDS = 1.0
 """Seconds between reads of an object that cannot be watched."""
-_JUDGED_BY_REFRESH = frozenset(("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod", "Service", "Ingress"))
-_OWNERS_OF_PODS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "ReplicationController")
+_REFRESH_CHECKED_KINDS = frozenset(
+    ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod", "Service", "Ingress")
+)
+_POD_OWNER_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "ReplicationController")
 
 
 class NotReady(Exception):
@@ -64,22 +66,22 @@ def wait_until_ready(target: Target, live: Json, timeout: float) -> Json:
     limit = rule.limit_seconds or timeout
     deadline = time.monotonic() + limit
     while True:
-        verdict = rule.judge(live, lookup)
-        if verdict.ready:
+        readiness = rule.judge(live, lookup)
+        if readiness.ready:
             return live
-        if verdict.failed:
-            raise NotReady(live, _reasons(target, live, lookup, f"{target} failed", verdict))
+        if readiness.failed:
+            raise NotReady(live, _reasons(target, live, lookup, f"{target} failed", readiness))
         if target.canceled.is_set():
-            raise NotReady(live, (f"waiting for {target} was canceled", *verdict.reasons))
-        progress.report("; ".join(verdict.reasons))
+            raise NotReady(live, (f"waiting for {target} was canceled", *readiness.reasons))
+        progress.report("; ".join(readiness.reasons))
         remaining = deadline - time.monotonic()
         if remaining <= 0:
-            head = f"{target} was not ready after {limit:.0f} s"
-            raise NotReady(live, _reasons(target, live, lookup, head, verdict))
-        seen = _next_state(target, live, min(remaining, RELATED_SECONDS if rule.related else WATCH_SECONDS))
-        if rule.patient and seen["metadata"]["resourceVersion"] != live["metadata"]["resourceVersion"]:
+            summary = f"{target} was not ready after {limit:.0f} s"
+            raise NotReady(live, _reasons(target, live, lookup, summary, readiness))
+        latest = _next_state(target, live, min(remaining, RELATED_SECONDS if rule.related else WATCH_SECONDS))
+        if rule.patient and latest["metadata"]["resourceVersion"] != live["metadata"]["resourceVersion"]:
             deadline = time.monotonic() + limit
-        live = seen
+        live = latest
 
 
 def problems(target: Target, live: Json) -> tuple[str, ...]:
@@ -87,14 +89,14 @@ def problems(target: Target, live: Json) -> tuple[str, ...]:
 
     Checks only the kinds that Pulumi's provider checks in a refresh.
     """
-    rule = _rule(target, live) if target.kind.kind in _JUDGED_BY_REFRESH else None
+    rule = _rule(target, live) if target.kind.kind in _REFRESH_CHECKED_KINDS else None
     if rule is None:
         return ()
     lookup = _ClusterLookup(target.cluster, target.namespace)
-    verdict = rule.judge(live, lookup)
-    if verdict.ready:
+    readiness = rule.judge(live, lookup)
+    if readiness.ready:
         return ()
-    return _reasons(target, live, lookup, f"{target} is not ready", verdict)
+    return _reasons(target, live, lookup, f"{target} is not ready", readiness)
 
 
 def is_complete(job: Json) -> bool:
@@ -114,18 +116,18 @@ def _rule(target: Target, live: Json) -> Rule | None:
     return rule
 
 
-def _custom(text: str) -> Judge:
-    wanted = conditions(text)
+def _custom(text: str) -> ReadinessCheck:
+    wait_conditions = conditions(text)
 
-    def judge(live: Json, lookup: Lookup) -> Verdict:
+    def check(live: Json, lookup: Lookup) -> Readiness:
         if not is_observed(live):
             return unready("its controller has not processed the newest generation")
-        open_ = [f"waiting for {words}" for words, holds in wanted if not holds(live)]
-        # The controller's messages, such as a missing entry of a store, are more useful than the open
+        unmet = [f"waiting for {expression}" for expression, is_met in wait_conditions if not is_met(live)]
+        # The controller's messages, such as a missing entry in a store, are more useful than the unmet
         # condition.
-        return unready(*open_, *generic(live, lookup).reasons) if open_ else READY
+        return unready(*unmet, *generic(live, lookup).reasons) if unmet else READY
 
-    return judge
+    return check
 
 
 def _next_state(target: Target, live: Json, seconds: float) -> Json:
@@ -140,10 +142,10 @@ def _next_state(target: Target, live: Json, seconds: float) -> Json:
         fields=f"metadata.name={target.name}",
     )
     try:
-        for kind, seen in events:
+        for kind, latest in events:
             if kind == "DELETED":
                 raise NotReady(live, (f"{target} was deleted before it was ready",))
-            return seen
+            return latest
         return live
     except Gone:
         return _reread(target, live, pause=0.0)
@@ -164,11 +166,13 @@ def _reread(target: Target, live: Json, *, pause: float) -> Json:
         return live
 
 
-def _reasons(target: Target, live: Json, lookup: Lookup, head: str, verdict: Verdict) -> tuple[str, ...]:
+def _reasons(
+    target: Target, live: Json, lookup: Lookup, summary: str, readiness: Readiness
+) -> tuple[str, ...]:
     pods: list[Json] = []
-    if target.kind.kind in _OWNERS_OF_PODS and (labels := _pod_labels(live)):
+    if target.kind.kind in _POD_OWNER_KINDS and (labels := _pod_labels(live)):
         pods = lookup.list("v1", "Pod", selector_text(labels))
-    return (head, *dict.fromkeys((*verdict.reasons, *pod_problems(pods))))
+    return (summary, *dict.fromkeys((*readiness.reasons, *pod_problems(pods))))
 
 
 def _pod_labels(live: Json) -> Json:
@@ -185,21 +189,23 @@ class _ClusterLookup:
         self._namespace = namespace
 
     def list(self, api_version: str, kind: str, labels: str = "") -> list[Json]:
-        known = self._cluster.kind(api_version, kind)
-        if known is None:
+        resolved = self._cluster.kind(api_version, kind)
+        if resolved is None:
             return []
         try:
-            items: list[Json] = self._cluster.client.list(known.path(self._namespace), labels=labels)["items"]
+            items: list[Json] = self._cluster.client.list(resolved.path(self._namespace), labels=labels)[
+                "items"
+            ]
         except (ApiError, Unreachable):
             return []
         return items
 
     def get(self, api_version: str, kind: str, name: str) -> Json | None:
-        known = self._cluster.kind(api_version, kind)
-        if known is None:
+        resolved = self._cluster.kind(api_version, kind)
+        if resolved is None:
             return None
         try:
-            return self._cluster.client.get(known.path(self._namespace, name))
+            return self._cluster.client.get(resolved.path(self._namespace, name))
         except (ApiError, Unreachable):
             return None
 

@@ -12,7 +12,7 @@ from engine.deployment.construct import Constructed, Register, Registered
 from engine.deployment.resource_options import Goal
 from engine.kubernetes.objects.addressing import Addressing
 from engine.kubernetes.objects.annotations import SKIP_AWAIT
-from engine.kubernetes.objects.unsupported import refused, unsupported
+from engine.kubernetes.objects.unsupported import unsupported, unsupported_token_reason
 from engine.kubernetes.yaml import kustomize, manifests
 from engine.kubernetes.yaml.ordering import Key, dependencies
 from engine.provider import Properties, ProviderError
@@ -29,25 +29,25 @@ def construct(component: Goal, register: Register, addressing: Addressing) -> Co
     """
     objects_of = _SOURCES.get(component.type)
     if objects_of is None:
-        raise ProviderError(refused(component.type) or unsupported(component.type))
-    # Without its inputs, as in Pulumi's state, because the text of a manifest may contain secrets.
-    made = register(replace(component, inputs={}, property_dependencies={})).result()
+        raise ProviderError(unsupported_token_reason(component.type) or unsupported(component.type))
+    # Register it without inputs, as in Pulumi's state, because the text of a manifest may contain secrets.
+    parent = register(replace(component, inputs={}, property_dependencies={})).result()
     inputs = unwrap(component.inputs)
     if contains_unknown(inputs):
-        return Constructed(urn=made.urn, outputs={"resources": UNKNOWN})
-    documents = manifests.expanded(objects_of(inputs))
+        return Constructed(urn=parent.urn, outputs={"resources": UNKNOWN})
+    documents = manifests.expand_lists(objects_of(inputs))
     namespace = inputs.get("namespace") or addressing.default_namespace()
-    documents = manifests.placed(documents, namespace, addressing.has_namespace)
+    documents = manifests.with_default_namespace(documents, namespace, addressing.has_namespace)
     prefix = inputs.get("resourcePrefix")
     children = _Children(
         component=component,
-        parent=made.urn,
+        parent=parent.urn,
         prefix=component.name if prefix is None else str(prefix),
         skip_await=inputs.get("skipAwait") is True,
     )
-    registered = _in_order(documents, children.goal, register)
+    registered = _register_in_order(documents, children.goal, register)
     return Constructed(
-        urn=made.urn,
+        urn=parent.urn,
         outputs={"resources": [_reference(item) for item in registered]},
         dependencies={"resources": tuple(item.urn for item in registered)},
     )
@@ -96,7 +96,7 @@ def _inputs(document: Json, *, skip_await: bool) -> Properties:
     return inputs
 
 
-def _in_order(
+def _register_in_order(
     documents: list[Json], goal_of: Callable[[Json, tuple[str, ...]], Goal], register: Register
 ) -> list[Registered]:
     """Register all objects. Each one waits for its dependencies."""
@@ -113,21 +113,21 @@ def _reference(item: Registered) -> ResourceReference:
 
 
 def _file(inputs: Json) -> list[Json]:
-    return _decoded(manifests.read([_required(inputs, "file")], patterns=False))
+    return _decode_all(manifests.read([_required(inputs, "file")], patterns=False))
 
 
 def _group(inputs: Json) -> list[Json]:
     """Return the objects of all files, of the text, and of `objs`, in this order."""
     files = inputs.get("files") or []
     texts = [*manifests.read([files] if isinstance(files, str) else files, patterns=True)]
-    return [*_decoded([*texts, inputs.get("yaml") or ""]), *(inputs.get("objs") or [])]
+    return [*_decode_all([*texts, inputs.get("yaml") or ""]), *(inputs.get("objs") or [])]
 
 
 def _directory(inputs: Json) -> list[Json]:
-    return _decoded([kustomize.build(_required(inputs, "directory"), free=True)])
+    return _decode_all([kustomize.build(_required(inputs, "directory"), free=True)])
 
 
-def _decoded(texts: Any) -> list[Json]:
+def _decode_all(texts: Any) -> list[Json]:
     return [document for text in texts for document in manifests.decode(text)]
 
 

@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from engine.kubernetes.objects.addressing import Identity
 from engine.kubernetes.objects.diff import SERVER_METADATA
-from engine.kubernetes.objects.normalization import integral, schema_dashed
+from engine.kubernetes.objects.normalization import floats_to_ints, with_dashed_schema_keys
 from engine.kubernetes.yaml.ordering import Key
 from engine.kubernetes.yaml.secret_store import SecretStore, external_secret
 from engine.kubernetes.yaml.writer import dump
@@ -27,10 +27,10 @@ Json = dict[str, Any]
 
 KUSTOMIZATION: Final = "kustomization.yaml"
 HEADER: Final = "# Exported from the stack {stack}. To change this folder, edit the stack's program.\n"
-"""First line of exported kustomizations, by which `written_before` recognizes them."""
+"""First line of exported kustomizations. `exported_entries` recognizes them by it."""
 
-_OWN_ANNOTATIONS: Final = "pulumi.com/"
-_LASTING: Final = "pulumi.com/deletionPropagationPolicy"
+_ENGINE_ANNOTATION_PREFIX: Final = "pulumi.com/"
+_PRESERVED_ANNOTATION: Final = "pulumi.com/deletionPropagationPolicy"
 """An annotation that is kept.
 
 Without it, a stack that takes over the object later would have to update it.
@@ -38,8 +38,8 @@ Without it, a stack that takes over the object later would have to update it.
 _MAX_FILE_NAME: Final = 200
 """In characters. Most file systems allow 255 bytes."""
 
-_FIRST: Final = ("CustomResourceDefinition",)
-_SECOND: Final = ("Namespace",)
+_CRD_KINDS: Final = ("CustomResourceDefinition",)
+_NAMESPACE_KINDS: Final = ("Namespace",)
 _PREREQUISITES: Final = frozenset(
     {
         *("ClusterRole", "ClusterRoleBinding", "ConfigMap", "ExternalSecret", "LimitRange", "NetworkPolicy"),
@@ -48,10 +48,10 @@ _PREREQUISITES: Final = frozenset(
     }
 )
 """Kinds that workloads refer to or are limited by."""
-_RULES: Final = re.compile(r".*(AdmissionPolicyBinding|WebhookConfiguration)|APIService")
+_LAST_STAGE_KINDS: Final = re.compile(r".*(AdmissionPolicyBinding|WebhookConfiguration)|APIService")
 
 
-class ExportRefused(Exception):
+class ExportError(Exception):
     """The deployment cannot be exported. The message has the reason and a remedy."""
 
 
@@ -70,18 +70,23 @@ def export(deployment: Json, *, stack: str, store: SecretStore | None = None, pl
 
     Without `plain`, a Secret with data becomes an ExternalSecret of `store` or is omitted, and other objects
     with secrets are omitted. With `plain`, the deployment's secrets must be in plain text and are written.
-    Raises ExportRefused.
+    Raises ExportError.
     """
     left_out: list[str] = []
     objects: dict[Key, Json] = {}
     for raw in _objects(deployment, left_out):
         document = _document(raw, plain)
-        if store and not plain and _holds_data(document) and not any(_special(document["metadata"])):
+        if (
+            store
+            and not plain
+            and _is_secret_with_data(document)
+            and not any(_special_markers(document["metadata"]))
+        ):
             document = external_secret(document, store)
         if reason := _export_problem(document, plain):
-            left_out.append(f"{_shown(document)}: {reason}")
+            left_out.append(f"{_describe_object(document)}: {reason}")
         elif objects.setdefault(key := Key.of(document), document) is not document:
-            raise ExportRefused(
+            raise ExportError(
                 f"the stack {stack} contains {key} twice, possibly for two clusters. A folder can contain "
                 "it only once; use one stack per cluster"
             )
@@ -101,9 +106,9 @@ def file_name(document: Json) -> str:
     The name of an object's file never changes.
     """
     key = Key.of(document)
-    place = [key.namespace] if key.namespace else []
+    namespace_part = [key.namespace] if key.namespace else []
     kind = f"{key.kind}.{key.group}" if key.group else key.kind
-    parts = [quote(part, safe="") for part in (kind.lower(), *place, key.name)]
+    parts = [quote(part, safe="") for part in (kind.lower(), *namespace_part, key.name)]
     name = f"{_stage(key.kind)}-{'_'.join(parts)}"
     if len(name) > _MAX_FILE_NAME:
         name = f"{name[: _MAX_FILE_NAME - 9]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
@@ -121,7 +126,7 @@ def kustomization(entries: Sequence[str], stack: str, left_out: Sequence[str] = 
     return HEADER.format(stack=stack) + notes + dump(body)
 
 
-def written_before(text: str) -> list[str] | None:
+def exported_entries(text: str) -> list[str] | None:
     """Return the entries of an exported kustomization; None if the file has another origin.
 
     Entries never point outside of the folder, even if the file was edited.
@@ -134,7 +139,7 @@ def written_before(text: str) -> list[str] | None:
 def _objects(deployment: Json, left_out: list[str]) -> Iterator[Json]:
     """Yield the inputs of resources that are whole objects. Adds the others to `left_out`."""
     if pending := deployment.get("pending_operations"):
-        raise ExportRefused(
+        raise ExportError(
             f"{len(pending)} operations of the stack were interrupted and may have changed objects; "
             "run `refresh` or `up` first"
         )
@@ -157,70 +162,79 @@ def _objects(deployment: Json, left_out: list[str]) -> Iterator[Json]:
 
 def _document(inputs: Json, plain: bool) -> Json:
     """Return recorded inputs as a manifest, without metadata of the engine and the server."""
-    document: Json = integral(change_secrets(inputs, _opened) if plain else inputs)
+    document: Json = floats_to_ints(change_secrets(inputs, _plaintext_value) if plain else inputs)
     if document.get("kind") == "CustomResourceDefinition":
-        document = dict(schema_dashed(document))
+        document = dict(with_dashed_schema_keys(document))
     metadata = document.get("metadata")
     if not isinstance(metadata, dict) or SIGNATURE in metadata or not isinstance(metadata.get("name"), str):
         return document
-    kept = {key: value for key, value in metadata.items() if key not in SERVER_METADATA}
-    if isinstance(noted := kept.get("annotations"), dict) and SIGNATURE not in noted:
-        kept["annotations"] = {
-            key: v for key, v in noted.items() if key == _LASTING or not key.startswith(_OWN_ANNOTATIONS)
+    exported_metadata = {key: value for key, value in metadata.items() if key not in SERVER_METADATA}
+    if isinstance(annotations := exported_metadata.get("annotations"), dict) and SIGNATURE not in annotations:
+        exported_metadata["annotations"] = {
+            key: v
+            for key, v in annotations.items()
+            if key == _PRESERVED_ANNOTATION or not key.startswith(_ENGINE_ANNOTATION_PREFIX)
         }
-    kept = {key: value for key, value in kept.items() if value != {} or key not in ("annotations", "labels")}
-    return {**{key: value for key, value in document.items() if key != "status"}, "metadata": kept}
+    exported_metadata = {
+        key: value
+        for key, value in exported_metadata.items()
+        if value != {} or key not in ("annotations", "labels")
+    }
+    return {
+        **{key: value for key, value in document.items() if key != "status"},
+        "metadata": exported_metadata,
+    }
 
 
-def _opened(secret: Json) -> Any:
+def _plaintext_value(secret: Json) -> Any:
     """Return the value of a plain-text secret. Encrypted ones are returned unchanged."""
     return json.loads(secret["plaintext"]) if "plaintext" in secret else secret
 
 
 def _export_problem(document: Json, plain: bool) -> str:
     """Return the reason why an object cannot be exported. Empty if it can."""
-    if not plain and _holds_data(document):
+    if not plain and _is_secret_with_data(document):
         return "its data is secret"
-    found = list(_special(document))
-    if SECRET in found:
+    markers = list(_special_markers(document))
+    if SECRET in markers:
         return "some of its values are secret"
-    return "some of its values cannot be written in manifests" if found else ""
+    return "some of its values cannot be written in manifests" if markers else ""
 
 
-def _special(value: Any) -> Iterator[str]:
+def _special_markers(value: Any) -> Iterator[str]:
     """Yield the markers of special and unknown values, which manifests cannot contain."""
     if isinstance(value, dict):
         if SIGNATURE in value:
             yield str(value[SIGNATURE])
             return
         for item in value.values():
-            yield from _special(item)
+            yield from _special_markers(item)
     elif isinstance(value, list):
         for item in value:
-            yield from _special(item)
+            yield from _special_markers(item)
     elif isinstance(value, str) and value in UNKNOWN_TEXTS:
         yield value
 
 
-def _holds_data(document: Json) -> bool:
+def _is_secret_with_data(document: Json) -> bool:
     """Return whether an object is a Secret with data."""
     kind = (document.get("apiVersion"), document.get("kind"))
     return kind == ("v1", "Secret") and bool(document.get("data") or document.get("stringData"))
 
 
-def _shown(document: Json) -> str:
+def _describe_object(document: Json) -> str:
     metadata = document["metadata"]
     if SIGNATURE in metadata or not isinstance(metadata.get("name"), str):
         return f"a {document['kind']}"
-    place = f"{metadata['namespace']}/" if metadata.get("namespace") else ""
-    return f"{document['kind']} {place}{metadata['name']}"
+    namespace_prefix = f"{metadata['namespace']}/" if metadata.get("namespace") else ""
+    return f"{document['kind']} {namespace_prefix}{metadata['name']}"
 
 
 def _stage(kind: str) -> int:
-    if kind in _FIRST:
+    if kind in _CRD_KINDS:
         return 0
-    if kind in _SECOND:
+    if kind in _NAMESPACE_KINDS:
         return 1
     if kind in _PREREQUISITES:
         return 2
-    return 4 if _RULES.fullmatch(kind) else 3
+    return 4 if _LAST_STAGE_KINDS.fullmatch(kind) else 3

@@ -3,7 +3,7 @@
 from typing import Any
 
 from engine.kubernetes.objects.addressing import Addressing
-from engine.kubernetes.objects.unsupported import refused
+from engine.kubernetes.objects.unsupported import unsupported_token_reason
 from engine.kubernetes.yaml import kustomize, manifests
 from engine.provider import Properties, ProviderError
 from engine.values.model import unwrap
@@ -13,7 +13,7 @@ Json = dict[str, Any]
 
 def call(token: str, args: Properties, addressing: Addressing) -> Properties:
     """Call a function by its token. Raises ProviderError for unknown functions and invalid arguments."""
-    if reason := refused(token):
+    if reason := unsupported_token_reason(token):
         raise ProviderError(reason)
     plain = unwrap(args)
     if token == "kubernetes:yaml:decode":  # noqa: S105 (a name)
@@ -33,6 +33,8 @@ def _text(args: Json, name: str, token: str) -> str:
 
 def _objects(text: str, namespace: str, addressing: Addressing) -> list[Json]:
     """Return the Kubernetes objects of a manifest. Lists are not expanded."""
-    found = [item for item in manifests.decode(text) if item.get("kind") and item.get("apiVersion")]
-    named = [{**item, "metadata": item.get("metadata") or {}} if namespace else item for item in found]
-    return manifests.placed(named, namespace, addressing.has_namespace)
+    documents = [item for item in manifests.decode(text) if item.get("kind") and item.get("apiVersion")]
+    with_metadata = [
+        {**item, "metadata": item.get("metadata") or {}} if namespace else item for item in documents
+    ]
+    return manifests.with_default_namespace(with_metadata, namespace, addressing.has_namespace)

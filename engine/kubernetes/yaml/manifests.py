@@ -24,19 +24,19 @@ def decode(text: str) -> list[Json]:
 
     Dates and base 60 numbers stay strings, as in Kubernetes. Raises ProviderError.
     """
-    import yaml  # 20 ms, and only for components of YAML
+    import yaml  # takes 20 ms, and only YAML components need it
 
     try:
-        found = [json.loads(text)]
+        parsed = [json.loads(text)]
     except ValueError:
         try:
-            found = list(yaml.load_all(text, Loader=loader()))
+            parsed = list(yaml.load_all(text, Loader=loader()))
         except yaml.YAMLError as error:
             raise ProviderError(f"the manifest is not valid YAML: {error}") from error
-    documents = [_with_text_keys(document) for document in found if document]
+    documents = [_with_text_keys(document) for document in parsed if document]
     for document in documents:
         if not isinstance(document, dict):
-            raise ProviderError(f"the manifest has {_shown(document)}, which is not an object")
+            raise ProviderError(f"the manifest has {_abbreviate(document)}, which is not an object")
     return documents
 
 
@@ -47,14 +47,14 @@ def read(files: Sequence[str], *, patterns: bool) -> Iterator[str]:
     """
     for name in files:
         if _URL.match(name):
-            yield _fetched(name)
+            yield _fetch(name)
         elif patterns and _PATTERN.search(name):
             yield from map(_content, sorted(glob.glob(name)))
         else:
             yield _content(name)
 
 
-def expanded(documents: Sequence[Json]) -> list[Json]:
+def expand_lists(documents: Sequence[Json]) -> list[Json]:
     """Return the objects with lists replaced by their items, and `core/v1` by `v1`.
 
     Raises ProviderError for documents that are not Kubernetes objects.
@@ -63,17 +63,19 @@ def expanded(documents: Sequence[Json]) -> list[Json]:
     for document in documents:
         api_version, kind = document.get("apiVersion"), document.get("kind")
         if not api_version or not kind:
-            raise ProviderError(f"Kubernetes resources require a kind and apiVersion: {_shown(document)}")
+            raise ProviderError(
+                f"Kubernetes resources require a kind and apiVersion: {_abbreviate(document)}"
+            )
         if is_list(str(kind), document):
-            result += expanded(document.get("items") or [])
+            result += expand_lists(document.get("items") or [])
             continue
         if not (document.get("metadata") or {}).get("name"):
-            raise ProviderError(f"Kubernetes resources require a .metadata.name: {_shown(document)}")
+            raise ProviderError(f"Kubernetes resources require a .metadata.name: {_abbreviate(document)}")
         result.append({**document, "apiVersion": str(api_version).removeprefix("core/")})
     return result
 
 
-def placed(
+def with_default_namespace(
     documents: Sequence[Json], namespace: str, is_namespaced: Callable[[str, str], bool]
 ) -> list[Json]:
     """Return the objects with the namespace added to namespaced ones without one."""
@@ -96,7 +98,7 @@ def _content(name: str) -> str:
         raise ProviderError(f"the manifest {name!r} cannot be read: {error}") from error
 
 
-def _fetched(url: str) -> str:
+def _fetch(url: str) -> str:
     import urllib3
 
     try:
@@ -122,6 +124,6 @@ def _key(key: Any) -> str:
     return key if isinstance(key, str) else json.dumps(key)
 
 
-def _shown(document: Any) -> str:
+def _abbreviate(document: Any) -> str:
     text = json.dumps(document, default=str)
     return text if len(text) <= 100 else f"{text[:97]}..."

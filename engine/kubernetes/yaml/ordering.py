@@ -59,7 +59,7 @@ def dependencies(documents: Sequence[Json]) -> dict[Key, frozenset[Key]]:
         if keyed.setdefault(key := Key.of(document), document) is not document:
             raise ProviderError(f"the manifest declares {key} twice")
     definitions = _definitions(keyed)
-    waits = {key: _waits_for(key, document, keyed, definitions) for key, document in keyed.items()}
+    waits = {key: _dependencies_of(key, document, keyed, definitions) for key, document in keyed.items()}
     try:
         order = list(graphlib.TopologicalSorter(waits).static_order())
     except graphlib.CycleError as error:
@@ -70,24 +70,24 @@ def dependencies(documents: Sequence[Json]) -> dict[Key, frozenset[Key]]:
 
 def _definitions(keyed: dict[Key, Json]) -> dict[tuple[str, str], Key]:
     """Return the CustomResourceDefinitions by the group and kind that they define."""
-    made = {}
+    definitions = {}
     for key, document in keyed.items():
         spec = document.get("spec") or {}
         if key.kind == "CustomResourceDefinition" and spec.get("group"):
-            made[str(spec["group"]), str((spec.get("names") or {}).get("kind"))] = key
-    return made
+            definitions[str(spec["group"]), str((spec.get("names") or {}).get("kind"))] = key
+    return definitions
 
 
-def _waits_for(
+def _dependencies_of(
     key: Key, document: Json, keyed: dict[Key, Json], definitions: dict[tuple[str, str], Key]
 ) -> frozenset[Key]:
     namespace = Key("", "Namespace", "", key.namespace)
-    found = {namespace} & keyed.keys() if key.namespace else set()
+    required = {namespace} & keyed.keys() if key.namespace else set()
     if definition := definitions.get((key.group, key.kind)):
-        found.add(definition)
+        required.add(definition)
     text = (document["metadata"].get("annotations") or {}).get(DEPENDS_ON) or ""
     for reference in map(Key.parse, filter(str.strip, text.split(","))):
         if reference not in keyed:
             raise ProviderError(f"{key} depends on {reference}, which the manifest does not declare")
-        found.add(reference)
-    return frozenset(found)
+        required.add(reference)
+    return frozenset(required)

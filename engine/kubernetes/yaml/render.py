@@ -16,7 +16,7 @@ class Renderer:
 
     def write(self, document: Json) -> None:
         """Write one object. Only the owner can read the file. Raises ProviderError."""
-        import yaml  # 20 ms, and only here
+        import yaml  # takes 20 ms, and is only needed here
 
         path = self.path(document)
         try:
@@ -40,6 +40,6 @@ class Renderer:
         """Return an object's file: `<0-crd or 1-manifest>/<apiVersion>-<kind>-<namespace>-<name>.yaml`."""
         kind, metadata = str(document["kind"]), document["metadata"]
         api_version = str(document["apiVersion"]).replace("/", "_")
-        place = f"{metadata.get('namespace') or 'default'}-{metadata['name']}"
+        qualified_name = f"{metadata.get('namespace') or 'default'}-{metadata['name']}"
         stage = "0-crd" if kind == "CustomResourceDefinition" else "1-manifest"
-        return self._folder / stage / f"{api_version}-{kind.lower()}-{place}.yaml"
+        return self._folder / stage / f"{api_version}-{kind.lower()}-{qualified_name}.yaml"

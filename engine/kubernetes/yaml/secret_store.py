@@ -27,10 +27,10 @@ class SecretStore:
 def external_secret(secret: Json, store: SecretStore) -> Json:
     """Return the ExternalSecret for a Secret. It reads the store's entry `{namespace}/{name}`."""
     metadata = secret["metadata"]
-    kept = {key: metadata[key] for key in ("labels", "annotations") if key in metadata}
+    template_metadata = {key: metadata[key] for key in ("labels", "annotations") if key in metadata}
     template = {
         **({"type": secret["type"]} if "type" in secret else {}),
-        **({"metadata": kept} if kept else {}),
+        **({"metadata": template_metadata} if template_metadata else {}),
     }
     remote = f"{metadata.get('namespace') or 'default'}/{metadata['name']}"
     return {

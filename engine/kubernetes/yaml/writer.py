@@ -16,19 +16,19 @@ def dump(document: Json) -> str:
     apiVersion, kind and metadata come first, other members are sorted by name. Texts with several lines are
     blocks.
     """
-    import yaml  # 20 ms, and only where YAML is written
+    import yaml  # takes 20 ms, and is only needed to write YAML
 
-    ordered = dict(sorted(_by_name(document).items(), key=lambda item: item[0] not in _IDENTITY))
+    ordered = dict(sorted(_sort_keys(document).items(), key=lambda item: item[0] not in _IDENTITY))
     return str(yaml.dump(ordered, Dumper=_dumper(), sort_keys=False, allow_unicode=True, width=_NO_LIMIT))
 
 
 _IDENTITY: Final = ("apiVersion", "kind", "metadata")
 
 
-def _by_name(value: Any) -> Any:
+def _sort_keys(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _by_name(item) for key, item in sorted(value.items())}
-    return [_by_name(item) for item in value] if isinstance(value, list) else value
+        return {key: _sort_keys(item) for key, item in sorted(value.items())}
+    return [_sort_keys(item) for item in value] if isinstance(value, list) else value
 
 
 def _dumper() -> Any:
@@ -43,11 +43,11 @@ def _dumper() -> Any:
 
     for tag, pattern in NUMBERS.items():
         Dumper.add_implicit_resolver(tag, pattern, NUMBERS_BEGIN)
-    Dumper.add_representer(str, _text)
+    Dumper.add_representer(str, _represent_str)
     return Dumper
 
 
-def _text(dumper: Any, text: str) -> Any:
+def _represent_str(dumper: Any, text: str) -> Any:
     visible = all(character.isprintable() or character == "\n" for character in text)
     style = None if text.isprintable() else "|" if visible else '"'
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)

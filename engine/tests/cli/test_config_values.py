@@ -49,7 +49,7 @@ def test_secrets_are_opened_at_any_depth_and_masked_when_shown() -> None:
     value = {"a": [{"secure": "x"}], "secure": 1}
 
     assert config_values.contains_secure(value)
-    assert config_values.revealed(value, shout) == {"a": ["X"], "secure": 1}
+    assert config_values.reveal(value, shout) == {"a": ["X"], "secure": 1}
     assert config_values.masked(value) == {"a": ["[secret]"], "secure": 1}
 
 
@@ -58,14 +58,14 @@ def test_secrets_are_opened_at_any_depth_and_masked_when_shown() -> None:
     [("true", True), ("12", 12), ("-3", -3), ("007", "007"), ("0", 0), ("1.5", "1.5"), ("x", "x"), ("", "")],
 )
 def test_texts_put_into_structures_become_numbers_and_booleans_as_pulumi_does(text: str, value: Any) -> None:
-    assert config_values.coerced(text) == value
+    assert config_values.coerce(text) == value
 
 
 def test_a_path_makes_what_it_needs_on_the_way() -> None:
-    root = config_values.placed(None, ("a", 0, "b"), 1)
+    root = config_values.with_value(None, ("a", 0, "b"), 1)
 
     assert root == {"a": [{"b": 1}]}
-    assert config_values.placed(root, ("a", 1), "x") == {"a": [{"b": 1}, "x"]}
+    assert config_values.with_value(root, ("a", 1), "x") == {"a": [{"b": 1}, "x"]}
     assert root == {"a": [{"b": 1}]}, "the old value is left as it was"
 
 
@@ -80,14 +80,14 @@ def test_a_path_makes_what_it_needs_on_the_way() -> None:
 )
 def test_a_path_that_does_not_fit_is_refused(path: tuple[str | int, ...], message: str) -> None:
     with pytest.raises(CliError, match=message):
-        config_values.placed({"list": [1], "map": {"text": "x"}}, path, 1)
+        config_values.with_value({"list": [1], "map": {"text": "x"}}, path, 1)
 
 
 def test_removing_leaves_nothing_that_looks_like_a_secret() -> None:
-    assert config_values.removed({"a": [1, 2]}, ("a", 0)) == {"a": [2]}
-    assert config_values.removed({"a": 1}, ("b", "c")) == {"a": 1}
+    assert config_values.without_value({"a": [1, 2]}, ("a", 0)) == {"a": [2]}
+    assert config_values.without_value({"a": 1}, ("b", "c")) == {"a": 1}
     with pytest.raises(CliError, match="reserved"):
-        config_values.removed({"secure": "x", "a": 1}, ("a",))
+        config_values.without_value({"secure": "x", "a": 1}, ("a",))
 
 
 def test_a_secret_has_no_inside() -> None:

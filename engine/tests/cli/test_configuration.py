@@ -28,7 +28,7 @@ def test_values_with_a_secret_inside_are_secret_as_a_whole() -> None:
     found = resolve({}, {"shop:a": {"x": {"secure": "s"}, "y": 1}, "shop:b": "plain"})
 
     assert found.secret == {"shop:a": '{"x":"S","y":1}'}
-    assert found.shown() == {"shop:a": "[secret]", "shop:b": "plain"}
+    assert found.masked_values() == {"shop:a": "[secret]", "shop:b": "plain"}
 
 
 @pytest.mark.parametrize(

@@ -214,7 +214,7 @@ class Somebody:
 def test_a_state_that_moved_after_the_preview_is_left_alone(
     deployed: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Deployment, "_agree", Somebody(deployed))
+    monkeypatch.setattr(Deployment, "_confirm", Somebody(deployed))
     monkeypatch.setattr(terminal, "connect", lambda *_, **__: interactive())
 
     ended = deployed.run("up", "-c", "size=9")

@@ -74,7 +74,7 @@ def test_a_changed_value_leaves_every_comment_elsewhere() -> None:
     document = yaml_file.load(COMMENTED, "here")
     document["config"]["shop:tree"]["a"] = 2
 
-    assert yaml_file.edited(COMMENTED, document) == COMMENTED.replace("a: 1 # one", "a: 2")
+    assert yaml_file.update_document(COMMENTED, document) == COMMENTED.replace("a: 1 # one", "a: 2")
 
 
 def test_a_new_value_comes_last_and_a_removed_one_leaves_its_lines() -> None:
@@ -82,13 +82,13 @@ def test_a_new_value_comes_last_and_a_removed_one_leaves_its_lines() -> None:
     document["config"]["shop:new"] = {"x": "y"}
     del document["config"]["shop:size"]
 
-    assert yaml_file.edited(COMMENTED, document) == COMMENTED.replace(
+    assert yaml_file.update_document(COMMENTED, document) == COMMENTED.replace(
         '  shop:size: "4" # in rooms\n', ""
     ).replace("    b: [1, 2]\n", "    b: [1, 2]\n  shop:new:\n    x: y\n")
 
 
 def test_a_file_in_flow_style_is_written_anew() -> None:
-    assert yaml_file.edited("{a: 1}", {"a": 2}) == "a: 2\n"
+    assert yaml_file.update_document("{a: 1}", {"a": 2}) == "a: 2\n"
 
 
 SCALARS = st.one_of(
@@ -116,7 +116,7 @@ def test_an_edited_document_says_what_it_is_to_say(old: dict[str, Any], new: dic
     text = yaml_file.dump(old)
 
     assert yaml_file.load(text, "old") == old
-    assert yaml_file.load(yaml_file.edited(text, new), "new") == new
+    assert yaml_file.load(yaml_file.update_document(text, new), "new") == new
 
 
 @given(DOCUMENTS)

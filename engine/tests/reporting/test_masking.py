@@ -5,7 +5,7 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.reporting.masking import hidden_in, masked
+from engine.reporting.masking import masked, secret_strings
 from engine.values.model import Secret
 
 
@@ -26,4 +26,4 @@ def test_the_longer_of_two_secrets_goes_first() -> None:
 def test_only_what_is_secret_is_hidden() -> None:
     value = {"plain": "seen", "list": [Secret({"deep": ["hidden", 7]})]}
 
-    assert list(hidden_in(({"inputs": value},))) == ["hidden"]
+    assert list(secret_strings(({"inputs": value},))) == ["hidden"]

@@ -5,7 +5,7 @@ from typing import Any
 
 from engine.cli.display import tree
 from engine.cli.display.rows import Board
-from engine.cli.display.tree import Choices
+from engine.cli.display.tree import DisplayOptions
 from engine.state import urns
 
 STACK = urns.make("dev", "shop", "", urns.STACK_TYPE, "shop-dev")
@@ -48,7 +48,7 @@ class Story:
         return self
 
     def tree(self, height: int | None = None, **choices: bool) -> list[str]:
-        lines = tree.lines(self.board, self.now, Choices(**choices), height=height)
+        lines = tree.lines(self.board, self.now, DisplayOptions(**choices), height=height)
         return [line.plain.rstrip() for line in lines]
 
     def _metadata(self, name: str, op: str, more: dict[str, Any]) -> dict[str, Any]:

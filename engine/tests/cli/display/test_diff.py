@@ -3,7 +3,7 @@
 from typing import Any
 
 from engine.cli.display import diff, summary
-from engine.cli.display.tree import Choices
+from engine.cli.display.tree import DisplayOptions
 from engine.tests.cli.display.story import Story, urn
 from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXT
 
@@ -12,7 +12,7 @@ SECRETED = {SIGNATURE: SECRET, "ciphertext": "[secret]"}
 
 def differences(**metadata: Any) -> list[str]:
     story = Story().do("thing", metadata.pop("op", "update"), **metadata)
-    return [line.plain for line in summary.differences(story.board, Choices())]
+    return [line.plain for line in summary.differences(story.board, DisplayOptions())]
 
 
 def test_the_diff_shows_paths_with_old_and_new_values() -> None:
@@ -75,4 +75,4 @@ def test_properties_of_a_new_resource_are_listed() -> None:
 def test_assets_and_references_have_short_forms() -> None:
     asset = {SIGNATURE: "c44067f5952c0a294b673a41bacd8c17", "hash": "0123456789", "text": "<contents elided>"}
 
-    assert diff.shown({"a": asset}) == "{a: asset(0123456)}"
+    assert diff.format_value({"a": asset}) == "{a: asset(0123456)}"

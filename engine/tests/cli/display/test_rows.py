@@ -1,7 +1,7 @@
 """Rows: a resource's step with its messages."""
 
 from engine.cli.display import summary
-from engine.cli.display.tree import Choices
+from engine.cli.display.tree import DisplayOptions
 from engine.tests.cli.display.story import Story
 
 
@@ -11,7 +11,7 @@ def test_messages_of_a_step_stand_beside_it_while_it_runs() -> None:
     assert story.tree()[-1].endswith("waiting for pods")
     story.end("thing", "create").finish(create=1)
     assert "waiting" not in story.tree()[-1]
-    assert summary.diagnostics(story.board, Choices()) == []
+    assert summary.diagnostics(story.board, DisplayOptions()) == []
 
 
 def test_progress_of_a_step_is_gone_once_it_has_ended() -> None:
@@ -24,4 +24,4 @@ def test_progress_of_a_step_is_gone_once_it_has_ended() -> None:
 def test_a_program_cannot_draw_over_the_display() -> None:
     story = Story().say("\x1b[2J\x1b[31mred\x1b[0m\x07 alert\x1b]0;title\x07\r")
 
-    assert [line.plain for line in summary.diagnostics(story.board, Choices())][2] == "    red alert"
+    assert [line.plain for line in summary.diagnostics(story.board, DisplayOptions())][2] == "    red alert"

@@ -1,15 +1,15 @@
 """Names and signs of steps."""
 
-from engine.cli.display.step_labels import WORDS, changes_in_order, plural, wording
+from engine.cli.display.step_labels import STEP_LABELS, changes_in_order, labels_for, plural
 from engine.reporting.events import Op
 
 
 def test_every_kind_of_step_has_a_label() -> None:
-    assert [op for op in Op if op not in WORDS] == []
+    assert [op for op in Op if op not in STEP_LABELS] == []
 
 
 def test_a_kind_that_nobody_knows_is_shown_by_its_own_name() -> None:
-    assert (wording("melt").sign, wording("melt").failed) == ("? ", "melt failed")
+    assert (labels_for("melt").sign, labels_for("melt").failed) == ("? ", "melt failed")
 
 
 def test_changes_are_counted_in_pulumis_order_and_the_rest_is_left_out() -> None:

@@ -1,7 +1,7 @@
 """The summary at the end: outputs, messages and counts."""
 
 from engine.cli.display import summary
-from engine.cli.display.tree import Choices
+from engine.cli.display.tree import DisplayOptions
 from engine.tests.cli.display.story import Story
 from engine.values.signatures import SECRET, SIGNATURE
 
@@ -15,7 +15,7 @@ def test_a_failure_stands_out_and_is_explained_at_the_end() -> None:
     story.finish()
 
     assert "**creating failed**" in story.tree()[-1]
-    assert [line.plain for line in summary.ending(story.board, Choices(), outputs=True)][:4] == [
+    assert [line.plain for line in summary.final_report(story.board, DisplayOptions(), outputs=True)][:4] == [
         "Diagnostics:",
         "  fake:index:Thing (thing):",
         "    error: no room",

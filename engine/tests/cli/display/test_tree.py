@@ -3,7 +3,7 @@
 from typing import Any
 
 from engine.cli.display import summary
-from engine.cli.display.tree import Choices
+from engine.cli.display.tree import DisplayOptions
 from engine.state import urns
 from engine.tests.cli.display.story import Story, urn
 
@@ -63,7 +63,7 @@ def test_resources_are_shown_during_a_refresh_only_while_they_are_read() -> None
 
     assert len(story.tree()) == 3
     assert "updated (0.00s)  [diff: ~a]" in story.tree()[-1]
-    assert not any("refresh" in line.plain for line in summary.differences(story.board, Choices()))
+    assert not any("refresh" in line.plain for line in summary.differences(story.board, DisplayOptions()))
 
 
 def test_steps_without_an_end_are_shown_as_interrupted() -> None:

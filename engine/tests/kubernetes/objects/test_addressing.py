@@ -70,7 +70,7 @@ def test_a_kind_that_this_server_does_not_serve_is_not_waited_for(provider, serv
 
 
 def test_a_kind_that_the_cluster_lacks_is_named_with_the_remedy(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.objects.addressing.KIND_PAUSES", (0.01,))
+    monkeypatch.setattr("engine.kubernetes.objects.addressing.KIND_RETRY_DELAYS", (0.01,))
     urn = "urn:pulumi:dev::project::kubernetes:example.com/v1:Zone::zone"
     zone = {"apiVersion": "example.com/v1", "kind": "Zone", "metadata": {"name": "z", "namespace": "n"}}
 

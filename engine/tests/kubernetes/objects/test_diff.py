@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.kubernetes.objects.diff import changes, compare, equal, path_text, prune
-from engine.kubernetes.objects.normalization import normal
+from engine.kubernetes.objects.normalization import normalize
 from engine.tests.kubernetes.objects.documents import KINDS, OBJECTS, VALUES, details, document, kind, verdict
 from engine.values.model import UNKNOWN
 
@@ -174,7 +174,7 @@ def test_a_difference_is_found_exactly_where_normal_forms_differ(old, new):
     before, after = document(kind, old), document(kind, new)
     diff = compare(old_inputs=before, live=before, news=after, namespaced=True)
 
-    assert diff.changes == (not equal(normal(before), normal(after)))
+    assert diff.changes == (not equal(normalize(before), normalize(after)))
 
 
 @given(VALUES, VALUES)

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.kubernetes.objects.diff import equal
-from engine.kubernetes.objects.normalization import normal
+from engine.kubernetes.objects.normalization import normalize
 from engine.values.model import unwrap
 from tests.tinyserver import Answer, status
 
@@ -54,7 +54,7 @@ def test_a_refresh_finds_the_inputs_that_pulumis_refresh_finds(provider, server,
 
         assert found.id == (after["id"] if after else None), part
         if after:
-            assert equal(normal(unwrap(found.inputs)), normal(unwrap(after["inputs"]))), part
+            assert equal(normalize(unwrap(found.inputs)), normalize(unwrap(after["inputs"]))), part
             assert found.outputs["__fieldManager"] == after["outputs"]["__fieldManager"], part
             assert unwrap(found.outputs["metadata"]) == unwrap(after["outputs"]["metadata"]), part
 

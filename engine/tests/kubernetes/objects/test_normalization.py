@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.kubernetes.objects.normalization import integral, normal, quantity
+from engine.kubernetes.objects.normalization import floats_to_ints, normalize, quantity
 from engine.tests.kubernetes.objects.documents import VALUES, details, document, kind, verdict
 
 
@@ -11,7 +11,7 @@ from engine.tests.kubernetes.objects.documents import VALUES, details, document,
 def test_normal_forms_are_stable(value):
     inputs = document(("apps/v1", "Deployment"), {"spec": value})
 
-    assert normal(normal(inputs)) == normal(inputs)
+    assert normalize(normalize(inputs)) == normalize(inputs)
 
 
 @given(st.integers(-(10**9), 10**9))
@@ -34,8 +34,8 @@ def test_integral_numbers_are_ints_at_any_depth(value):
             return {key: types(inner) for key, inner in item.items()}
         return [types(inner) for inner in item] if isinstance(item, list) else type(item)
 
-    assert integral(floats(value)) == value
-    assert types(integral(floats(value))) == types(value)
+    assert floats_to_ints(floats(value)) == value
+    assert types(floats_to_ints(floats(value))) == types(value)
 
 
 def test_a_zero_number_named_value_is_written():

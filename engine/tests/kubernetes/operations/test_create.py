@@ -91,7 +91,7 @@ def test_upserting_takes_an_existing_object_over(server):
 
 
 def test_a_create_waits_for_its_namespace(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.operations.create.KIND_PAUSES", (0.01, 0.01, 0.01))
+    monkeypatch.setattr("engine.kubernetes.operations.create.KIND_RETRY_DELAYS", (0.01, 0.01, 0.01))
     missing = status(404, "NotFound", 'namespaces "default" not found')
     server.answers = [missing, missing, Answer(201, live(inputs(a="1")))]
 
@@ -112,7 +112,7 @@ def test_creates_that_are_cancelled_wait_for_no_namespace(provider, server):
 
 
 def test_a_namespace_that_never_comes_is_named(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.operations.create.KIND_PAUSES", (0.01,))
+    monkeypatch.setattr("engine.kubernetes.operations.create.KIND_RETRY_DELAYS", (0.01,))
     server.handler = lambda request: status(404, "NotFound", 'namespaces "default" not found')
 
     with pytest.raises(

@@ -7,8 +7,8 @@ import queue
 import pytest
 
 from engine.kubernetes import KubernetesProviders
-from engine.kubernetes.operations.delete import COLLECTOR_PAUSES
-from engine.parallel_calls import in_room
+from engine.kubernetes.operations.delete import COLLECTOR_POLL_DELAYS
+from engine.parallel_calls import using_slot_releaser
 from engine.provider import ProviderError
 from engine.tests.kubernetes.settings_map import PATH, delete, inputs, live, outputs
 from tests.tinyserver import Answer, status
@@ -102,7 +102,7 @@ def test_resources_are_deleted_while_another_one_waits(provider, server):
     lines.put(None)
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
     server.answers = [Answer(200, lingering), Answer(stream=lines)]
-    with in_room(room):
+    with using_slot_releaser(room):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert entered == [["DELETE"]]
@@ -124,7 +124,7 @@ def test_objects_that_the_garbage_collector_takes_soon_are_not_watched(provider,
 
 
 def test_objects_that_the_garbage_collector_leaves_are_watched_from_the_last_version_seen(provider, server):
-    looks = len(COLLECTOR_PAUSES)
+    looks = len(COLLECTOR_POLL_DELAYS)
     lines = queue.Queue()
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)

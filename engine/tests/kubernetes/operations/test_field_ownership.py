@@ -2,8 +2,8 @@
 
 from engine.kubernetes.operations.field_ownership import (
     owned_by,
+    transfer_all,
     transfer_by_index,
-    transfer_whole,
     without_defaults,
 )
 
@@ -27,11 +27,11 @@ def test_managed_fields_that_are_ours_already_are_not_moved():
     found = metadata(entry(OURS, "Apply"), entry("controller", subresource="status"))
 
     assert transfer_by_index(found, OURS) is None
-    assert transfer_whole(found, OURS) is None
+    assert transfer_all(found, OURS) is None
 
 
 def test_the_scale_subresource_is_nobodys_to_take():
-    assert transfer_whole(metadata(entry("kubectl", subresource="scale")), OURS) is None
+    assert transfer_all(metadata(entry("kubectl", subresource="scale")), OURS) is None
 
 
 def test_managed_fields_with_several_entries_need_a_fresh_read():
@@ -45,7 +45,7 @@ def test_entries_are_joined_into_one():
         entry("kubectl", fields=("b",)),
         entry("kubectl", "Apply", ("c",)),
     )
-    test, replace = transfer_whole(found, OURS)
+    test, replace = transfer_all(found, OURS)
 
     assert test == {"op": "test", "path": "/metadata/resourceVersion", "value": "7"}
     assert replace["value"] == [entry(OURS, "Apply", ("c", "b", "a")), entry("controller")]
@@ -54,7 +54,7 @@ def test_entries_are_joined_into_one():
 def test_managed_fields_of_any_kubectl_command_are_moved():
     """Recorded of pulumi-kubernetes: a label that `kubectl label` added goes with the next update."""
     found = metadata(entry("kubectl-label"), entry("kubectl-last", "Apply"), entry("kube-controller-manager"))
-    _, replace = transfer_whole(found, OURS)
+    _, replace = transfer_all(found, OURS)
 
     assert [item["manager"] for item in replace["value"]] == [OURS, "kube-controller-manager"]
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from engine.errors import UpdateFailed
-from engine.kubernetes.objects.unsupported import refused
+from engine.kubernetes.objects.unsupported import unsupported_token_reason
 from engine.tests.kubernetes.yaml.conftest import STACK
 
 MANIFEST = """
@@ -157,8 +157,10 @@ def test_a_manifest_that_cannot_be_read_fails_the_component_by_name(up, cluster)
     "token", ["kubernetes:helm.sh/v3:Release", "kubernetes:helm.sh/v4:Chart", "kubernetes:helm:template"]
 )
 def test_helm_is_refused_with_the_remedy(token):
-    assert token in refused(token)
-    assert "Helm itself" in refused(token) or "helm template" in refused(token)
+    assert token in unsupported_token_reason(token)
+    assert "Helm itself" in unsupported_token_reason(token) or "helm template" in unsupported_token_reason(
+        token
+    )
 
 
 def test_a_chart_is_refused_before_anything_is_made(up, cluster):

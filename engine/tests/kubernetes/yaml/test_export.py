@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from engine.kubernetes.yaml.export import (
     KUSTOMIZATION,
-    ExportRefused,
+    ExportError,
     export,
+    exported_entries,
     file_name,
     kustomization,
-    written_before,
 )
 from engine.kubernetes.yaml.manifests import decode
 from engine.kubernetes.yaml.secret_store import SecretStore
@@ -188,19 +188,19 @@ def test_secrets_are_written_where_that_was_asked_for():
 
 
 def test_objects_of_the_same_name_in_two_clusters_are_refused():
-    with pytest.raises(ExportRefused, match="dev contains /namespaces/ns/ConfigMap/one twice"):
+    with pytest.raises(ExportError, match="dev contains /namespaces/ns/ConfigMap/one twice"):
         export(recorded(made(), made()), stack="dev")
 
 
 def test_a_deployment_with_open_operations_is_refused_with_the_remedy():
-    with pytest.raises(ExportRefused, match=r"1 operations of the stack were interrupted.*run `refresh`"):
+    with pytest.raises(ExportError, match=r"1 operations of the stack were interrupted.*run `refresh`"):
         export({**recorded(made()), "pending_operations": [{}]}, stack="dev")
 
 
 def test_an_export_knows_its_own_kustomization_and_no_other():
-    assert written_before(kustomization(["a.yaml", "b"], "dev")) == ["a.yaml", "b"]
-    assert written_before(kustomization(["../a.yaml", "..", "b/c.yaml"], "dev")) == []
-    assert written_before("kind: Kustomization\nresources:\n- a.yaml\n") is None
+    assert exported_entries(kustomization(["a.yaml", "b"], "dev")) == ["a.yaml", "b"]
+    assert exported_entries(kustomization(["../a.yaml", "..", "b/c.yaml"], "dev")) == []
+    assert exported_entries("kind: Kustomization\nresources:\n- a.yaml\n") is None
 
 
 SCALARS = (

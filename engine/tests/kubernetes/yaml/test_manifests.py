@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.kubernetes.yaml.manifests import decode, expanded, placed, read
+from engine.kubernetes.yaml.manifests import decode, expand_lists, read, with_default_namespace
 from engine.provider import ProviderError
 from tests.tinyserver import Answer
 
@@ -94,11 +94,11 @@ def test_lists_are_expanded_where_they_stand():
     inner = {"apiVersion": "v1", "kind": "List", "items": [document("b"), document("c")]}
     outer = {"apiVersion": "v1", "kind": "ConfigMapList", "items": [document("a"), inner]}
 
-    assert [item["metadata"]["name"] for item in expanded([outer, document("d")])] == ["a", "b", "c", "d"]
+    assert [item["metadata"]["name"] for item in expand_lists([outer, document("d")])] == ["a", "b", "c", "d"]
 
 
 def test_the_core_group_has_one_spelling():
-    assert expanded([{**document(), "apiVersion": "core/v1"}]) == [document()]
+    assert expand_lists([{**document(), "apiVersion": "core/v1"}]) == [document()]
 
 
 @pytest.mark.parametrize(
@@ -115,7 +115,7 @@ def test_the_core_group_has_one_spelling():
 )
 def test_documents_that_are_no_object_are_refused_and_shown(wrong, words):
     with pytest.raises(ProviderError, match=words):
-        expanded([wrong])
+        expand_lists([wrong])
 
 
 def test_objects_get_the_namespace_where_their_kind_has_one():
@@ -124,7 +124,7 @@ def test_objects_get_the_namespace_where_their_kind_has_one():
         document(),
         {**document(), "metadata": {"name": "a", "namespace": "own"}},
     ]
-    found = placed(documents, "given", lambda _, kind: kind != "Namespace")
+    found = with_default_namespace(documents, "given", lambda _, kind: kind != "Namespace")
 
     assert [item["metadata"].get("namespace") for item in found] == [None, "given", "own"]
 
