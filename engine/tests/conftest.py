@@ -1,4 +1,4 @@
-"""What the engine's tests start from: a folder as backend, an engine with the package `fake`, one stack."""
+"""Fixtures for engine tests: a file backend, an engine with the `fake` provider, and a stack."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -16,7 +16,7 @@ salts.know()
 
 @pytest.fixture(autouse=True)
 def quick_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keys of new stacks are derived in no time; how it is really done, the tests of secrets say."""
+    """Makes key derivation fast. The tests of secrets cover the real derivation."""
     salts.be_quick(monkeypatch)
 
 

@@ -1,6 +1,6 @@
-"""A provider of the tests' own.
+"""An in-memory fake provider.
 
-Resources live in memory, and calls can be told to fail, hang or fail in part.
+Tests can make its calls fail, hang or partially fail.
 """
 
 import copy
@@ -37,10 +37,7 @@ Behaviour = Callable[[str, Properties], None]
 
 
 class World:
-    """What the providers of a test share.
-
-    The resources that exist, the calls that were made, and the faults.
-    """
+    """State shared by a test's fake providers: resources, recorded calls and injected faults."""
 
     wait_for = staticmethod(waiting.wait_for)
 
@@ -51,26 +48,26 @@ class World:
         self.unready: dict[str, tuple[str, ...]] = {}
         """By name, why reads report a resource as unready."""
         self.detailed = False
-        """Whether differences are told by path as well."""
+        """Whether diffs include per-path details."""
         self.canceled = 0
-        """How many instances were asked to cut short what they do."""
+        """The number of `cancel` calls."""
         self.configs: list[Properties] = []
         self._ids = itertools.count(1)
         self._lock = threading.Lock()
 
     def provider(self) -> "FakeProvider":
-        """Make an instance; this is the factory."""
+        """Creates a provider instance. Used as the provider factory."""
         return FakeProvider(self)
 
     def copy(self) -> "World":
-        """Return a world of its own in which the same exists."""
+        """Returns an independent copy that has the same resources."""
         other = World()
         other.resources = copy.deepcopy(self.resources)
-        other._ids = itertools.count(len(self.calls) + 1)  # no id is given twice
+        other._ids = itertools.count(len(self.calls) + 1)  # keeps IDs unique
         return other
 
     def fail(self, call: str, name: str, text: str = "it broke") -> None:
-        """Have a call for the resource of that name fail cleanly."""
+        """Makes a call for the named resource fail without effect."""
 
         def behave(_: str, __: Properties) -> None:
             raise ProviderError(text)
@@ -78,7 +75,7 @@ class World:
         self.faults[call, name] = behave
 
     def fail_partially(self, call: str, name: str, reason: str = "not ready") -> None:
-        """Have a call take effect but report that the resource did not get ready."""
+        """Makes a call take effect but report that the resource is not ready."""
 
         def behave(id_: str, outputs: Properties) -> None:
             raise PartialFailure(id=id_, outputs=outputs, reasons=(reason,))
@@ -86,34 +83,33 @@ class World:
         self.faults[call, name] = behave
 
     def hang(self, call: str, name: str) -> tuple[threading.Event, threading.Event]:
-        """Have a call wait. Returns the events (it has started, let it go on)."""
-        started, go_on = threading.Event(), threading.Event()
+        """Makes a call block. Returns the events `(started, resume)`."""
+        started, resume = threading.Event(), threading.Event()
 
         def behave(_: str, __: Properties) -> None:
             started.set()
-            assert go_on.wait(20)
+            assert resume.wait(20)
 
         self.faults[call, name] = behave
-        return started, go_on
+        return started, resume
 
-    def heal(self) -> None:
-        """Forget all faults."""
+    def clear_faults(self) -> None:
         self.faults.clear()
 
     def named(self, name: str) -> Properties:
         """Return the one existing resource of that name."""
-        [found] = [item for item in self.resources.values() if item["name"] == name]
-        return found
+        [resource] = [item for item in self.resources.values() if item["name"] == name]
+        return resource
 
-    def lose(self, name: str) -> None:
-        """Let the resources of that name vanish."""
+    def delete_out_of_band(self, name: str) -> None:
+        """Deletes the resources of that name without the engine's knowledge."""
         self.resources = {id_: item for id_, item in self.resources.items() if item["name"] != name}
 
     def names(self, call: str) -> list[str]:
         """Return the names for which a call was made, in order."""
-        return [name for made, name in self.calls if made == call]
+        return [name for recorded_call, name in self.calls if recorded_call == call]
 
-    def note(self, call: str, urn: str, id_: str = "", outputs: Properties | None = None) -> None:
+    def record_call(self, call: str, urn: str, id_: str = "", outputs: Properties | None = None) -> None:
         name = urn.rsplit("::", 1)[-1]
         with self._lock:
             self.calls.append((call, name))
@@ -126,10 +122,10 @@ class World:
 
 
 class FakeProvider:
-    """Package `fake`.
+    """The provider of the package `fake`.
 
-    Inputs are free. `forced` differing forces a replacement, `first` too, deleting first; `invalid` is
-    refused; outputs are the inputs plus `name`; `computed` asks for an output `answer`.
+    It accepts any input except `invalid`. Changing `forced` forces a replacement, and changing `first` forces
+    a delete-before-replace. Outputs are the inputs plus `name`, and `answer` if `computed` is set.
     """
 
     def __init__(self, world: World) -> None:
@@ -148,7 +144,7 @@ class FakeProvider:
         self._world.configs.append(inputs)
 
     def check(self, *, urn: str, olds: Properties, news: Properties, random_seed: bytes) -> CheckResult:
-        self._world.note("check", urn)
+        self._world.record_call("check", urn)
         assert len(random_seed) == 32
         if "invalid" in news:
             return CheckResult(inputs=news, failures=(CheckFailure("invalid", "it is not allowed"),))
@@ -164,7 +160,7 @@ class FakeProvider:
         news: Properties,
         ignore_changes: tuple[str, ...] = (),
     ) -> DiffResult:
-        self._world.note("diff", urn)
+        self._world.record_call("diff", urn)
         old, new = unwrap(old_inputs), unwrap(news)
         diffs = tuple(key for key in {**old, **new} if old.get(key) != new.get(key))
         replaces = tuple(key for key in diffs if key in ("forced", "first"))
@@ -192,9 +188,9 @@ class FakeProvider:
         fault = self._world.faults.get(("create", name))
         if fault is None or getattr(fault, "__qualname__", "").startswith("World.fail_partially"):
             self._world.resources[id_] = outputs
-            self._world.note("create", urn, id_, outputs)
+            self._world.record_call("create", urn, id_, outputs)
         else:
-            self._world.note("create", urn, id_, outputs)
+            self._world.record_call("create", urn, id_, outputs)
             self._world.resources[id_] = outputs
         return CreateResult(id=id_, outputs=outputs)
 
@@ -214,7 +210,7 @@ class FakeProvider:
         outputs = self._outputs(name, news)
         if preview:
             return outputs
-        self._world.note("update", urn, id, outputs)
+        self._world.record_call("update", urn, id, outputs)
         self._world.resources[id] = outputs
         return outputs
 
@@ -227,7 +223,7 @@ class FakeProvider:
         old_outputs: Properties,
         timeout: float | None = None,
     ) -> None:
-        self._world.note("delete", urn, id)
+        self._world.record_call("delete", urn, id)
         self._world.resources.pop(id, None)
 
     def read(
@@ -239,19 +235,19 @@ class FakeProvider:
         outputs: Properties,
         timeout: float | None = None,
     ) -> ReadResult:
-        self._world.note("read", urn, id)
-        found = self._world.resources.get(id)
-        if found is None:
+        self._world.record_call("read", urn, id)
+        resource = self._world.resources.get(id)
+        if resource is None:
             return ReadResult(id=None)
-        kept = {key: value for key, value in found.items() if key not in ("name", "answer")}
+        live_inputs = {key: value for key, value in resource.items() if key not in ("name", "answer")}
         reasons = self._world.unready.get(urn.rsplit("::", 1)[-1], ())
-        return ReadResult(id=id, inputs=kept, outputs=found, reasons=reasons)
+        return ReadResult(id=id, inputs=live_inputs, outputs=resource, reasons=reasons)
 
     def cancel(self) -> None:
         self._world.canceled += 1
 
     def invoke(self, token: str, args: Properties) -> Properties:
-        self._world.note("invoke", f"::{token}")
+        self._world.record_call("invoke", f"::{token}")
         if args.get("fail"):
             raise ProviderError("no such thing")
         if isinstance(args.get("numbers"), str):
@@ -295,7 +291,7 @@ class FakeCloud(pulumi.ProviderResource):
         super().__init__("fake", name, props, opts)
 
 
-def adding(**props: Any) -> Transform:
+def add_props_transform(**props: Any) -> Transform:
     """A transform that adds properties to every Thing."""
 
     def transform(args: ResourceTransformArgs) -> ResourceTransformResult | None:
@@ -306,8 +302,8 @@ def adding(**props: Any) -> Transform:
     return transform
 
 
-def family() -> None:
-    """Have every kind of reference in the state: parent, provider, dependencies, deletedWith, values."""
+def linked_resources() -> None:
+    """Declares every kind of reference: parent, provider, dependencies, deletedWith and values."""
     group = Group("group")
     first = Thing("first", pulumi.ResourceOptions(parent=group), size=1)
     second = Thing("second", pulumi.ResourceOptions(depends_on=[first], deleted_with=first), of=first.id)

@@ -1,4 +1,4 @@
-"""A backend in memory that can die: at its n-th change, or when it is told to."""
+"""An in-memory backend that can simulate a crash, on request or after n writes."""
 
 import threading
 
@@ -11,7 +11,7 @@ POWER = "the power went out"
 
 
 class MemoryBackend:
-    """Keeps files in a dictionary, which may outlive it. After `changes` changes, if given, nothing works."""
+    """Stores files in a shared dictionary. If `changes` is set, all writes after that many fail."""
 
     url = "memory://"
 
@@ -22,7 +22,7 @@ class MemoryBackend:
         self._lock = threading.Lock()
 
     def die(self) -> None:
-        """Take no change from now on."""
+        """Makes all later writes fail."""
         self.died = True
 
     def read(self, key: str) -> bytes | None:

@@ -1,7 +1,7 @@
-"""A model of a stack: programs as data, a provider that fails at chosen moments, and what has to hold after.
+"""A model of a stack for property-based tests.
 
-`Blueprint` is a program as data, which `program` runs; `Trouble` is what a provider call is to run into;
-`Model` carries operations out on an engine and checks after each that nothing was lost or doubled.
+`Blueprint` is a program as data, which `program` runs. `Fault` is a failure injected into a provider call.
+`Model` runs operations on an engine, and checks after each that no resource was lost or duplicated.
 """
 
 import dataclasses
@@ -71,17 +71,17 @@ def program(blueprint: Blueprint) -> Callable[[], None]:
     """Return the program that the blueprint stands for."""
 
     def run() -> None:
-        made: dict[int, Any] = {}
+        resources: dict[int, Any] = {}
         for rank in sorted(blueprint):
-            made[rank] = _resource(blueprint[rank], made)
-        pulumi.export("count", len(made))
+            resources[rank] = _resource(blueprint[rank], resources)
+        pulumi.export("count", len(resources))
 
     return run
 
 
-def _resource(node: Node, made: dict[int, Any]) -> pulumi.Resource:
+def _resource(node: Node, resources: dict[int, Any]) -> pulumi.Resource:
     def other(rank: int | None) -> Any:
-        return made.get(rank) if rank is not None else None
+        return resources.get(rank) if rank is not None else None
 
     formers = [pulumi.Alias(name=node.name_after(renames)) for renames in range(node.renames)]
     options = pulumi.ResourceOptions(
@@ -115,25 +115,25 @@ def _inputs(node: Node, other: Callable[[int | None], Any]) -> dict[str, Any]:
 
 
 @dataclass(frozen=True)
-class Trouble:
-    """What one of an operation's provider calls that change something runs into.
+class Fault:
+    """A failure injected into one mutating provider call of an operation.
 
-    `how`: `refused` (nothing happened), `partly` (it took effect, but not wholly), `unknown` (no answer) or
-    `killed` (the process ends). With `late` the call takes effect first.
+    `how` is `refused` (no effect), `partly` (partial failure), `unknown` (no response) or `killed` (the
+    process dies). With `late`, the call takes effect first.
     """
 
     call: int
-    """Which call it is, from 0."""
+    """The zero-based index of the call."""
     how: str
     late: bool
 
 
-class Unanswered(Exception):
-    """A call of which nobody learns what became of it."""
+class NoResponse(Exception):
+    """A call whose outcome is unknown."""
 
 
-class TroubledProvider(FakeProvider):
-    """The package `fake` with a trouble, and with a memory of which of its creations were recorded."""
+class FaultyProvider(FakeProvider):
+    """The `fake` provider with fault injection."""
 
     def __init__(self, model: "Model") -> None:
         super().__init__(model.world)
@@ -142,27 +142,27 @@ class TroubledProvider(FakeProvider):
     def create(self, *, urn: str, inputs: Properties, preview: bool = False, **more: Any) -> CreateResult:
         if preview:
             return super().create(urn=urn, inputs=inputs, preview=True, **more)
-        trouble = self._model.met("create")
-        made = super().create(urn=urn, inputs=inputs, **more)
-        self._model.meet(trouble, "create", made.id, made.outputs)
-        return made
+        fault = self._model.before_call("create")
+        created = super().create(urn=urn, inputs=inputs, **more)
+        self._model.inject_fault(fault, "create", created.id, created.outputs)
+        return created
 
     def update(self, *, urn: str, id: str, preview: bool = False, **more: Any) -> Properties:
         if preview:
             return super().update(urn=urn, id=id, preview=True, **more)
-        trouble = self._model.met("update")
+        fault = self._model.before_call("update")
         outputs = super().update(urn=urn, id=id, **more)
-        self._model.meet(trouble, "update", id, outputs)
+        self._model.inject_fault(fault, "update", id, outputs)
         return outputs
 
     def delete(self, *, urn: str, id: str, **more: Any) -> None:
-        trouble = self._model.met("delete")
+        fault = self._model.before_call("delete")
         super().delete(urn=urn, id=id, **more)
-        self._model.meet(trouble, "delete", id, {})
+        self._model.inject_fault(fault, "delete", id, {})
 
 
-class FindingProvider(TroubledProvider):
-    """Finds what a creation made that was cut off, as the provider of Kubernetes does."""
+class FindingProvider(FaultyProvider):
+    """Finds the result of an interrupted create, as the Kubernetes provider does."""
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
         known = self._model.recorded_ids() | self._model.abandoned
@@ -178,18 +178,18 @@ class Model:
     """A stack with its world, and the engines that work on it."""
 
     finds: bool
-    """Whether the provider can find what a creation made that was cut off."""
+    """Whether the provider can find the result of an interrupted create."""
     blueprint: dict[int, Node] = field(default_factory=dict)
     world: World = field(default_factory=World)
     files: Files = field(default_factory=dict)
     abandoned: set[str] = field(default_factory=set)
-    """What exists and was let go on purpose: retainOnDelete, or deletedWith something that went."""
+    """IDs of resources that were left behind on purpose, by retainOnDelete or deletedWith."""
     unsure: set[str] = field(default_factory=set)
-    """Names of resources of which a creation was cut off that the provider cannot find."""
+    """Names of resources whose interrupted create the provider cannot find."""
     drifted: set[str] = field(default_factory=set)
-    """What was changed or deleted behind the engine's back, and has not been read since."""
-    trouble: Trouble | None = None
-    """What the operation under way is to run into."""
+    """IDs of resources that drifted and have not been refreshed since."""
+    trouble: Fault | None = None
+    """The fault to inject into the current operation."""
     _calls: int = 0
     backend: MemoryBackend = field(init=False)
 
@@ -213,33 +213,33 @@ class Model:
     def engine(self, changes: int | None = None) -> Engine:
         """Return an engine whose backend dies after so many changes, if given."""
         self.backend = MemoryBackend(self.files, changes)
-        kind = FindingProvider if self.finds else TroubledProvider
+        kind = FindingProvider if self.finds else FaultyProvider
         return Engine(self.backend, {"fake": lambda: kind(self)}, passphrase="p", parallel=1)
 
-    def bystanders(self, ranks: set[int]) -> set[str]:
-        """Return the ids of recorded things that stay as they are when only some ranks may change.
+    def unaffected_ids(self, ranks: set[int]) -> set[str]:
+        """Returns the IDs of recorded resources that must not change when only `ranks` are targeted.
 
-        Left out is what goes along where one of those is replaced, deleting first.
+        Omits dependents that a delete-before-replace of a target also replaces.
         """
-        taken: set[str] = set()
-        left: set[str] = set()
+        affected: set[str] = set()
+        unaffected: set[str] = set()
         names = tuple(f"thing{rank}" for rank in ranks)
         for item in self.recorded:
             forcing = {item.get("deletedWith", ""), *item.get("propertyDependencies", {}).get("forced", [])}
-            if _name(item["urn"]).startswith(names) or forcing & taken:
-                taken.add(item["urn"])
+            if _name(item["urn"]).startswith(names) or forcing & affected:
+                affected.add(item["urn"])
             elif item["type"] == "fake:index:Thing" and item["id"] in self.world.resources:
-                left.add(item["id"])
-        return left
+                unaffected.add(item["id"])
+        return unaffected
 
     def run(
         self,
         operation: Callable[[Engine], Any],
         *,
-        trouble: Trouble | None = None,
+        trouble: Fault | None = None,
         changes: int | None = None,
     ) -> EngineError | None:
-        """Carry an operation out, which may run into trouble and be cut; return how it failed, if it did."""
+        """Runs an operation with an optional fault or crash, and returns its error, if any."""
         before = {item["id"]: item for item in self.recorded if item["type"] == "fake:index:Thing"}
         existed = dict(self.world.resources)
         self.trouble, self._calls = trouble, 0
@@ -259,26 +259,25 @@ class Model:
         """Break the locks of killed runs."""
         Engine(MemoryBackend(self.files), {}).cancel(STACK)
 
-    def met(self, call: str) -> Trouble | None:
-        """Return the trouble that is to be met after the call that begins; or meet it now."""
+    def before_call(self, call: str) -> Fault | None:
+        """Raises the fault if it is due before this call, or returns it if it is due afterwards."""
         trouble, self._calls = self.trouble, self._calls + 1
         if trouble is None or trouble.call != self._calls - 1:
             return None
         if trouble.how == "refused" or (trouble.how == "partly" and call == "delete"):
             raise ProviderError("it was refused")
         if not trouble.late and trouble.how != "partly":
-            self.meet(trouble, call, "", {})
+            self.inject_fault(trouble, call, "", {})
         return trouble
 
-    def meet(self, trouble: Trouble | None, call: str, id_: str, outputs: Properties) -> None:
-        """Meet the trouble, if there is one."""
+    def inject_fault(self, trouble: Fault | None, call: str, id_: str, outputs: Properties) -> None:
         if trouble is None:
             return
         if trouble.how == "partly":
             raise PartialFailure(id=id_, outputs=outputs, reasons=("not ready",))
         if trouble.how == "killed":
             self.backend.die()
-        raise OutcomeUnknown("no answer") if call == "create" else Unanswered("no answer")
+        raise OutcomeUnknown("no answer") if call == "create" else NoResponse("no answer")
 
     def up(self, **options: Any) -> Callable[[Engine], Any]:
         """Return the operation that brings the stack to the blueprint."""
@@ -293,16 +292,16 @@ class Model:
         return {} if data is None else json.loads(data)["checkpoint"]["latest"]
 
     def _check(self, before: dict[str, dict[str, Any]], existed: Mapping[str, Properties]) -> None:
-        """Check what has to hold after any operation, however it ended."""
-        self._sound()
+        """Checks the invariants that hold after any operation, however it ended."""
+        self._assert_valid_state()
         recorded = self.recorded_ids()
         self._note_abandoned(before, recorded)
         self._note_unsure()
-        self._nothing_lost(recorded)
-        self._nothing_doubled(recorded)
-        self._protected_survived(before, existed)
+        self._assert_nothing_lost(recorded)
+        self._assert_no_orphans(recorded)
+        self._assert_protected_survived(before, existed)
 
-    def _sound(self) -> None:
+    def _assert_valid_state(self) -> None:
         states.assert_in_order(self.recorded)
         if self.exists():
             Engine(MemoryBackend(self.files), {}, passphrase="p").resources(STACK)  # checks on its own
@@ -316,7 +315,7 @@ class Model:
         for node in self.blueprint.values():
             if node.retain or node.deleted_with is not None:
                 # The options may have come with the very registration that led to the replacement.
-                self.abandoned |= {id_ for id_ in before if id_ not in recorded and _is(node, id_)}
+                self.abandoned |= {id_ for id_ in before if id_ not in recorded and _belongs_to(node, id_)}
 
     def _note_unsure(self) -> None:
         self.unsure |= {
@@ -325,19 +324,19 @@ class Model:
             if op["type"] == "creating" and op["resource"]["type"] == "fake:index:Thing"
         }
 
-    def _nothing_lost(self, recorded: set[str]) -> None:
+    def _assert_nothing_lost(self, recorded: set[str]) -> None:
         unsettled = {op["resource"].get("id") for op in self.pending}
-        # These two are on their way out, and may be gone already.
-        going = {i["id"] for i in self.recorded if i.get("pendingReplacement") or i.get("delete")}
-        lost = recorded - self.world.resources.keys() - self.drifted - unsettled - going
+        # Resources that are pending replacement or deletion may be gone already.
+        deleting = {i["id"] for i in self.recorded if i.get("pendingReplacement") or i.get("delete")}
+        lost = recorded - self.world.resources.keys() - self.drifted - unsettled - deleting
         assert not lost, f"recorded, but gone: {lost}"
 
-    def _nothing_doubled(self, recorded: set[str]) -> None:
+    def _assert_no_orphans(self, recorded: set[str]) -> None:
         orphans = self.world.resources.keys() - recorded - self.abandoned
-        strange = {id_ for id_ in orphans if id_.rsplit("-", 1)[0] not in self.unsure}
-        assert not strange, f"they exist, but are not recorded: {strange}"
+        unexpected = {id_ for id_ in orphans if id_.rsplit("-", 1)[0] not in self.unsure}
+        assert not unexpected, f"they exist, but are not recorded: {unexpected}"
 
-    def _protected_survived(
+    def _assert_protected_survived(
         self, before: Mapping[str, dict[str, Any]], existed: Mapping[str, Properties]
     ) -> None:
         freed = {node.name_after(n) for node in self.blueprint.values() if not node.protect for n in range(9)}
@@ -346,22 +345,22 @@ class Model:
                 assert id_ in self.world.resources, f"protected, but deleted: {id_}"
 
 
-def matches(model: Model) -> None:
-    """Check that world, state and program say the same."""
+def assert_converged(model: Model) -> None:
+    """Checks that the actual resources, the state and the program agree."""
     things = {_name(item["urn"]): item for item in model.recorded if item["type"] == "fake:index:Thing"}
     assert not [item["urn"] for item in model.recorded if item.get("delete")]
     assert not [op for op in model.pending if op["type"] != "creating"]
-    wanted = {node.name: node for node in model.blueprint.values() if node.kind == "thing"}
-    assert things.keys() == wanted.keys()
-    ids = {node.rank: things[name]["id"] for name, node in wanted.items()}
-    for name, node in wanted.items():
-        _matches(model, node, things[name], ids)
+    desired = {node.name: node for node in model.blueprint.values() if node.kind == "thing"}
+    assert things.keys() == desired.keys()
+    ids = {node.rank: things[name]["id"] for name, node in desired.items()}
+    for name, node in desired.items():
+        _assert_node_matches(model, node, things[name], ids)
     if model.finds:
         orphans = model.world.resources.keys() - model.recorded_ids() - model.abandoned
         assert not orphans, f"cut off, and still there: {orphans}"
 
 
-def _matches(model: Model, node: Node, item: dict[str, Any], ids: Mapping[int, str]) -> None:
+def _assert_node_matches(model: Model, node: Node, item: dict[str, Any], ids: Mapping[int, str]) -> None:
     expected: dict[str, Any] = {"forced": node.forced, "first": node.first}
     if not node.ignores:
         expected["size"] = node.size
@@ -383,15 +382,15 @@ def _name(urn: str) -> str:
     return urn.rsplit("::", 1)[-1]
 
 
-def _is(node: Node, id_: str) -> bool:
+def _belongs_to(node: Node, id_: str) -> bool:
     return id_.rsplit("-", 1)[0].rstrip("r") == f"{node.kind}{node.rank}"
 
 
-TROUBLES = [("refused", False), ("partly", True), ("unknown", False), ("unknown", True)]
-TROUBLES += [("killed", False), ("killed", True)]
-"""The kinds of trouble: how, and whether late."""
+FAULT_KINDS = [("refused", False), ("partly", True), ("unknown", False), ("unknown", True)]
+FAULT_KINDS += [("killed", False), ("killed", True)]
+"""Pairs of `how` and `late`."""
 
 
-def changed(node: Node, **changes: Any) -> Node:
+def replace_node(node: Node, **changes: Any) -> Node:
     """Return the node with changes."""
     return dataclasses.replace(node, **changes)

@@ -1,4 +1,4 @@
-"""An engine and a provider that can be killed at any moment of an operation, and a world that survives it."""
+"""An engine and provider that can be killed at any point, with resources that survive the kill."""
 
 import json
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from tests.killing import Moments
 
 
 class FileWorld(World):
-    """A world that survives its process: resources and the number of ids that were given are in a file."""
+    """A World that stores its resources in a file, so that they survive the process."""
 
     def __init__(self, path: Path) -> None:
         super().__init__()
@@ -21,19 +21,19 @@ class FileWorld(World):
             self.resources = json.loads(path.read_text())
 
     def save(self) -> None:
-        """Make what happened so far last."""
-        temporary = self._path.with_suffix(".new")  # another thread may be what the kill finds
+        """Writes the resources to the file atomically."""
+        temporary = self._path.with_suffix(".new")  # the kill may interrupt another thread's write
         temporary.write_text(json.dumps(self.resources))
         temporary.replace(self._path)
 
     def next_id(self, name: str) -> str:
-        """Return an id that no other process gave either."""
-        taken = {int(id_.rsplit("-", 1)[1]) for id_ in self.resources}
-        return f"{name}-{max(taken, default=0) + 1}"
+        """Returns an ID that is unique across processes."""
+        used = {int(id_.rsplit("-", 1)[1]) for id_ in self.resources}
+        return f"{name}-{max(used, default=0) + 1}"
 
 
-class MortalProvider(FakeProvider):
-    """The package `fake`, with a moment before and after each call that counts."""
+class KillableProvider(FakeProvider):
+    """The `fake` provider with a kill point before and after each resource call."""
 
     def __init__(self, world: FileWorld, moments: Moments) -> None:
         super().__init__(world)
@@ -54,15 +54,15 @@ class MortalProvider(FakeProvider):
 
     def _around(self, call: Callable[[], Any]) -> Any:
         self._moments.passed()
-        answer = call()
+        result = call()
         with self._moments.changing:
             self._file.save()
         self._moments.passed()
-        return answer
+        return result
 
 
-class FindingProvider(MortalProvider):
-    """Finds what a creation made that was cut off: what exists by that name and is not recorded."""
+class FindingProvider(KillableProvider):
+    """Finds the result of an interrupted create: an unrecorded resource with that name."""
 
     def __init__(self, world: FileWorld, moments: Moments, recorded: Callable[[], set[str]]) -> None:
         super().__init__(world, moments)
@@ -77,5 +77,5 @@ class FindingProvider(MortalProvider):
 
 
 def engine_on(backend: Any, world: FileWorld, moments: Moments, recorded: Callable[[], set[str]]) -> Engine:
-    """Return an engine that does one thing at a time, so that the moments are the same in each run."""
+    """Returns a sequential engine, so that the kill points are the same in each run."""
     return Engine(backend, {"fake": lambda: FindingProvider(world, moments, recorded)}, parallel=1)

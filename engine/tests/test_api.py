@@ -11,38 +11,36 @@ from engine.tests.fake import Thing, World
 from tests import states
 
 
-def one(size: int = 1) -> Callable[[], object]:
+def single_resource(size: int = 1) -> Callable[[], object]:
     """Return a program with one resource."""
     return lambda: Thing("a", size=size)
 
 
-def test_an_expected_version_that_is_present_is_accepted(engine: Engine, stack: StackRef) -> None:
-    first = engine.up(stack, one(1), expect=ABSENT)
+def test_accepts_matching_expected_version(engine: Engine, stack: StackRef) -> None:
+    first = engine.up(stack, single_resource(1), expect=ABSENT)
 
-    second = engine.up(stack, one(2), expect=first.version)
+    second = engine.up(stack, single_resource(2), expect=first.version)
 
     assert second.version not in (first.version, ABSENT)
     assert engine.outputs(stack).version == second.version
 
 
 @pytest.mark.parametrize("expected", [ABSENT, "an older one"])
-def test_a_stack_that_moved_is_not_changed(
-    engine: Engine, stack: StackRef, world: World, expected: str
-) -> None:
-    engine.up(stack, one(1))
+def test_stale_version_blocks_update(engine: Engine, stack: StackRef, world: World, expected: str) -> None:
+    engine.up(stack, single_resource(1))
     world.calls.clear()
     ran: list[int] = []
 
-    with pytest.raises(StackMoved) as refusal:
+    with pytest.raises(StackMoved) as caught:
         engine.up(stack, lambda: ran.append(1), expect=expected)
 
-    assert (refusal.value.expected, refusal.value.present) == (expected, engine.outputs(stack).version)
+    assert (caught.value.expected, caught.value.present) == (expected, engine.outputs(stack).version)
     assert (ran, world.calls, len(engine.history(stack))) == ([], [], 1)
 
 
-def test_a_stack_that_moved_is_not_destroyed(engine: Engine, stack: StackRef, world: World) -> None:
-    first = engine.up(stack, one(1))
-    second = engine.up(stack, one(2))
+def test_stale_version_blocks_destroy(engine: Engine, stack: StackRef, world: World) -> None:
+    first = engine.up(stack, single_resource(1))
+    second = engine.up(stack, single_resource(2))
 
     with pytest.raises(StackMoved):
         engine.destroy(stack, expect=first.version)
@@ -64,7 +62,7 @@ def with_unsupported() -> None:
     Other("b", pulumi.ResourceOptions(depends_on=[Thing("a")]))
 
 
-def test_a_preview_first_refuses_before_anything_is_made(
+def test_failed_preview_first_changes_nothing(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     with pytest.raises(UpdateFailed, match="no provider for package 'other'"):
@@ -75,9 +73,7 @@ def test_a_preview_first_refuses_before_anything_is_made(
     assert not list(root.rglob("locks/**/*.json"))
 
 
-def test_a_preview_first_that_succeeds_is_followed_by_the_update(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_successful_preview_first_runs_update(engine: Engine, stack: StackRef, world: World) -> None:
     events: list[object] = []
 
     result = engine.up(stack, lambda: Thing("a"), options=Options(preview_first=True), on_event=events.append)

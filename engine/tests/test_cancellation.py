@@ -36,7 +36,7 @@ def start() -> Iterator[Start]:
 
 
 class Hanging:
-    """A provider call that hangs until it is let go; `wait_until_over` returns when its thread has ended."""
+    """A provider call that blocks until released. `wait_until_over` releases it and joins its thread."""
 
     def __init__(self, release: threading.Event) -> None:
         self.started = threading.Event()
@@ -63,13 +63,13 @@ def hanging(release: threading.Event, monkeypatch: pytest.MonkeyPatch) -> Hangin
 
 @pytest.fixture
 def release() -> Iterator[threading.Event]:
-    """Let go of whatever hangs, at the end at the latest."""
+    """An event that releases blocked calls. It is set at teardown at the latest."""
     event = threading.Event()
     yield event
     event.set()
 
 
-def ended(operation: "Future[Any]") -> UpdateCanceled:
+def expect_canceled(operation: "Future[Any]") -> UpdateCanceled:
     """Return how a cancelled operation ended."""
     with pytest.raises(UpdateCanceled) as canceled:
         operation.result(30)
@@ -113,11 +113,11 @@ def test_a_program_that_waits_is_interrupted(
     assert waiting.wait(20)
     cancellation.cancel()
 
-    ended(operation)
+    expect_canceled(operation)
     assert interrupted.is_set()
 
 
-def test_a_program_that_is_stuck_in_its_own_code_is_left_behind(
+def test_stuck_program_is_abandoned(
     engine: Engine,
     stack: StackRef,
     root: Path,
@@ -140,7 +140,7 @@ def test_a_program_that_is_stuck_in_its_own_code_is_left_behind(
     assert stuck.wait(20)
     cancellation.cancel()
 
-    assert not ended(operation).terminated
+    assert not expect_canceled(operation).terminated
     assert engine.history(stack)[0]["result"] == "failed"
     assert engine.up(stack, lambda: None).changes == {"same": 1}
 
@@ -160,7 +160,7 @@ def test_termination_does_not_wait_for_a_hung_call(
     assert hanging.started.wait(20)
     cancellation.terminate()
 
-    assert ended(operation).terminated
+    assert expect_canceled(operation).terminated
     [pending] = states.latest(root, stack)["pending_operations"]
     assert (pending["type"], pending["resource"]["urn"].split("::")[-1]) == ("creating", "a")
     assert not list((root / ".pulumi" / "locks").rglob("*.json"))
@@ -173,7 +173,7 @@ def test_termination_does_not_wait_for_a_hung_call(
     assert sorted(path for path in root.rglob("*")) == files
 
 
-def test_steps_that_ended_before_a_termination_are_recorded(
+def test_termination_records_finished_steps(
     engine: Engine,
     stack: StackRef,
     world: World,
@@ -195,12 +195,12 @@ def test_steps_that_ended_before_a_termination_are_recorded(
     assert stuck.wait(20)
     cancellation.terminate()
 
-    ended(operation)
+    expect_canceled(operation)
     assert states.names(root, stack) == ["proj-dev", "default", "a"]
     assert "pending_operations" not in states.latest(root, stack)
 
 
-def test_a_second_request_is_harder_than_the_first(
+def test_terminate_escalates_cancel(
     engine: Engine,
     stack: StackRef,
     world: World,
@@ -218,11 +218,11 @@ def test_a_second_request_is_harder_than_the_first(
     assert not operation.done()
     cancellation.terminate()
 
-    assert ended(operation).terminated
+    assert expect_canceled(operation).terminated
     assert states.latest(root, stack)["pending_operations"][0]["type"] == "deleting"
 
 
-def test_providers_are_asked_to_cut_short_what_they_do(
+def test_cancel_reaches_providers(
     engine: Engine,
     stack: StackRef,
     world: World,
@@ -230,18 +230,18 @@ def test_providers_are_asked_to_cut_short_what_they_do(
     cancellation: Cancellation,
     options: Options,
 ) -> None:
-    started, go_on = world.hang("create", "a")
+    started, resume = world.hang("create", "a")
     operation = start(lambda: engine.up(stack, lambda: Thing("a"), options=options))
     assert started.wait(20)
 
     cancellation.cancel()
     world.wait_for(lambda: world.canceled == 1)
-    go_on.set()
+    resume.set()
 
-    ended(operation)
+    expect_canceled(operation)
 
 
-def test_an_operation_that_is_not_cancelled_ends_as_ever(
+def test_uncancelled_operation_is_unaffected(
     engine: Engine, stack: StackRef, world: World, options: Options
 ) -> None:
     assert engine.up(stack, lambda: Thing("a"), options=options).changes == {"create": 2}
@@ -273,7 +273,7 @@ def test_events_end_with_the_operation(
     operation = start(lambda: engine.up(stack, lambda: Thing("a"), options=options, on_event=events.append))
     assert hanging.started.wait(20)
     cancellation.terminate()
-    ended(operation)
+    expect_canceled(operation)
 
     hanging.wait_until_over()
     assert "cancelEvent" in events[-1]

@@ -1,8 +1,7 @@
-"""A run that is cut at any of its writes loses no resource, and the next run carries on.
+"""A crash at any state write loses no resource, and the next run recovers.
 
-The backend of these tests dies at its n-th write: that write and everything after it fails, the release of
-the lock too, as if the process had been killed. What may be left over is what Pulumi leaves: a resource that
-was created but not recorded, noted in the state as a pending creation.
+The backend fails from its n-th write on, including the lock release, as if the process had been killed. As
+with Pulumi, a resource may be created but not recorded. The state then lists it as a pending create.
 """
 
 import shutil
@@ -24,8 +23,8 @@ Options = pulumi.ResourceOptions
 Program = Callable[[], object]
 
 
-class DyingBackend(FileBackend):
-    """A folder that works for a number of changes and then never again."""
+class CrashingBackend(FileBackend):
+    """A file backend that fails permanently after a number of writes."""
 
     def __init__(self, root: Path, changes: int) -> None:
         super().__init__(root)
@@ -63,21 +62,21 @@ class DyingBackend(FileBackend):
 
 
 def engine_on(backend: FileBackend, world: World) -> Engine:
-    """Return an engine that works on one thing at a time, so that every run is cut at the same points."""
+    """Returns a sequential engine, so that every run crashes at the same points."""
     return Engine(backend, {"fake": world.provider}, parallel=1)
 
 
-def cut_at_every_write(
+def crash_at_every_write(
     root: Path, before: Program | None, change: Callable[[Engine], object], after: Program
 ) -> int:
-    """Cut `change` at each of its writes in turn, recover with `after`, and check.
+    """Crashes `change` at each write in turn, recovers with `after`, and checks the result.
 
-    Returns the number of cuts.
+    Returns the number of crashes.
     """
     for writes, (folder, world) in enumerate(copies(root, before)):
         healthy = engine_on(FileBackend(folder), world)
-        backend = DyingBackend(folder, writes)
-        cut(engine_on(backend, world), change)
+        backend = CrashingBackend(folder, writes)
+        run_until_crash(engine_on(backend, world), change)
         if not backend.died:
             return writes
         recover(healthy, folder, world, after)
@@ -86,16 +85,15 @@ def cut_at_every_write(
 
 def copies(root: Path, before: Program | None) -> Iterator[tuple[Path, World]]:
     """Run a program if there is one; yield copies of the backend's folder and of the world after it."""
-    template, begun = root / "template", World()
+    template, initial = root / "template", World()
     template.mkdir()
     if before is not None:
-        engine_on(FileBackend(template), begun).up(STACK, before)
+        engine_on(FileBackend(template), initial).up(STACK, before)
     for number in range(1000):
-        yield shutil.copytree(template, root / str(number)), begun.copy()
+        yield shutil.copytree(template, root / str(number)), initial.copy()
 
 
-def cut(engine: Engine, change: Callable[[Engine], object]) -> None:
-    """Carry out a change that may be cut."""
+def run_until_crash(engine: Engine, change: Callable[[Engine], object]) -> None:
     try:
         change(engine)
     except EngineError as error:
@@ -161,19 +159,19 @@ def program(*, size: int = 1, forced: int = 1, first: int = 1, extra: bool = Tru
         ),
     ],
 )
-def test_an_update_that_is_cut_anywhere_is_carried_on(
+def test_update_recovers_from_crash_at_any_write(
     tmp_path: Path, before: Program | None, after: Program
 ) -> None:
-    cuts = cut_at_every_write(tmp_path, before, lambda engine: engine.up(STACK, after), after)
+    cuts = crash_at_every_write(tmp_path, before, lambda engine: engine.up(STACK, after), after)
 
     assert cuts >= 6  # lock, at least one state with its backup, three files of history, unlock
 
 
-def test_a_destroy_that_is_cut_anywhere_can_be_repeated(tmp_path: Path) -> None:
+def test_destroy_recovers_from_crash_at_any_write(tmp_path: Path) -> None:
     for writes, (folder, world) in enumerate(copies(tmp_path, program())):
         healthy = engine_on(FileBackend(folder), world)
-        backend = DyingBackend(folder, writes)
-        cut(engine_on(backend, world), lambda engine: engine.destroy(STACK))
+        backend = CrashingBackend(folder, writes)
+        run_until_crash(engine_on(backend, world), lambda engine: engine.destroy(STACK))
         if not backend.died:
             break
         healthy.cancel(STACK)
@@ -184,13 +182,13 @@ def test_a_destroy_that_is_cut_anywhere_can_be_repeated(tmp_path: Path) -> None:
     assert writes > 10
 
 
-def test_a_refresh_that_is_cut_anywhere_can_be_repeated(tmp_path: Path) -> None:
+def test_refresh_recovers_from_crash_at_any_write(tmp_path: Path) -> None:
     for writes, (folder, world) in enumerate(copies(tmp_path, program())):
         healthy = engine_on(FileBackend(folder), world)
         lost = next(id_ for id_ in world.resources if id_.startswith("base"))
         del world.resources[lost]
-        backend = DyingBackend(folder, writes)
-        cut(engine_on(backend, world), lambda engine: engine.refresh(STACK))
+        backend = CrashingBackend(folder, writes)
+        run_until_crash(engine_on(backend, world), lambda engine: engine.refresh(STACK))
         if not backend.died:
             break
         healthy.cancel(STACK)
@@ -200,10 +198,8 @@ def test_a_refresh_that_is_cut_anywhere_can_be_repeated(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["updating", "deleting"])
-def test_interrupted_updates_and_deletes_are_looked_up_before_the_next_update(
-    tmp_path: Path, kind: str
-) -> None:
-    """Pulumi would go by its old record here, and see no difference."""
+def test_interrupted_operations_are_refreshed_first(tmp_path: Path, kind: str) -> None:
+    """Pulumi would trust its old record and see no difference."""
     world, folder = World(), tmp_path
     engine = engine_on(FileBackend(folder), world)
     engine.up(STACK, program(size=1))
@@ -224,7 +220,7 @@ def test_interrupted_updates_and_deletes_are_looked_up_before_the_next_update(
     assert pending(folder) == []
 
 
-def test_an_interrupted_call_that_cannot_be_asked_about_stops_the_update(tmp_path: Path) -> None:
+def test_failed_recovery_read_stops_update(tmp_path: Path) -> None:
     world, folder = World(), tmp_path
     engine = engine_on(FileBackend(folder), world)
     engine.up(STACK, program())
@@ -244,8 +240,11 @@ def test_an_interrupted_call_that_cannot_be_asked_about_stops_the_update(tmp_pat
 
 
 @pytest.mark.parametrize("operation", ["destroy", "update"])
-def test_interrupted_calls_stay_pending_until_they_are_looked_up(tmp_path: Path, operation: str) -> None:
-    """Found by the model: a failed destroy forgot it, and the next update took what was lost as the same."""
+def test_interrupted_calls_stay_pending_until_read(tmp_path: Path, operation: str) -> None:
+    """Regression from the model test: a failed destroy dropped the pending operation.
+
+    The next update then treated the deleted resource as unchanged.
+    """
     world, folder = World(), tmp_path
 
     def protected() -> None:
@@ -264,7 +263,7 @@ def test_interrupted_calls_stay_pending_until_they_are_looked_up(tmp_path: Path,
 
     with pytest.raises(EngineError):
         engine.destroy(STACK) if operation == "destroy" else engine.up(STACK, protected)
-    world.heal()
+    world.clear_faults()
     assert [op["type"] for op in pending(folder)] == ["deleting"]
     engine.up(STACK, protected)
 

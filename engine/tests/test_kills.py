@@ -1,6 +1,6 @@
-"""A process that is killed (SIGKILL) at any write or call of any operation leaves a stack that can go on.
+"""A stack recovers from SIGKILL at any write or call of any operation.
 
-After `cancel` and one update world, state and program agree, and nothing is left over.
+After `cancel` and one update, the resources, the state and the program agree, with no orphans.
 """
 
 import json
@@ -69,8 +69,8 @@ OPERATIONS = [
 ]
 
 
-class Place:
-    """A backend by its address, and a folder with a world."""
+class Sandbox:
+    """A state backend and a file of fake resources."""
 
     def __init__(self, folder: Path, url: str = "") -> None:
         self.world = folder / "world.json"
@@ -79,7 +79,7 @@ class Place:
 
     @property
     def backend(self) -> Backend:
-        """The backend, opened anew in each process: connections cannot be shared."""
+        """The backend, reopened in each process because connections cannot be shared."""
         process = os.getpid()
         if process not in self._opened:
             self._opened[process] = open_backend(self._url)
@@ -109,7 +109,7 @@ class Place:
 
 
 @pytest.mark.parametrize(("before", "operation", "after"), OPERATIONS)
-def test_a_run_that_is_killed_anywhere_is_carried_on(
+def test_recovers_from_kill_at_any_point(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     before: Program | None,
@@ -118,61 +118,60 @@ def test_a_run_that_is_killed_anywhere_is_carried_on(
 ) -> None:
     monkeypatch.setattr(journal, "FLUSH_SECONDS", 0.0)  # as often as it can, also beside running calls
     alive = tmp_path / "alive"
-    begin(Place(alive), before)
+    prepare(Sandbox(alive), before)
     remains = Remains(alive)
 
-    operation(Place(alive).engine(remains))
+    operation(Sandbox(alive).engine(remains))
 
     for moment, files in enumerate(remains.found):
         folder = tmp_path / str(moment)
         for path, content in files.items():
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_bytes(content)
-        carried_on(Place(folder), after)
+        assert_recovers(Sandbox(folder), after)
     assert len(remains.found) >= 5
 
 
 @pytest.mark.parametrize(("kind", "moments"), [("folder", range(0, 21, 4)), ("bucket", (7, 18))])
-def test_a_killed_process_leaves_what_the_simulated_kills_leave(
+def test_real_kill_matches_simulated_kill(
     tmp_path: Path, kind: str, moments: Sequence[int], request: pytest.FixtureRequest
 ) -> None:
-    """What a death leaves is known from the test above; this one shows at some moments that it is so."""
+    """The test above simulates kills. This one confirms the result with real kills at some points."""
     url = request.getfixturevalue("s3_url") if kind == "bucket" else ""
     for last in moments:
-        place = Place(tmp_path / str(last), url.replace("?", f"/{last}?"))
-        begin(place, program())
+        sandbox = Sandbox(tmp_path / str(last), url.replace("?", f"/{last}?"))
+        prepare(sandbox, program())
 
-        assert killed(place, up(EVERYTHING), last)
+        assert run_and_kill(sandbox, up(EVERYTHING), last)
 
-        carried_on(place, EVERYTHING)
+        assert_recovers(sandbox, EVERYTHING)
 
 
-def begin(place: Place, before: Program | None) -> None:
+def prepare(sandbox: Sandbox, before: Program | None) -> None:
     """Make a world with something to adopt, and a stack if there is to be one."""
-    place.world.parent.mkdir()
-    place.world.write_text(json.dumps({ADOPTED: {"size": 1, "name": "adopted"}}))
+    sandbox.world.parent.mkdir()
+    sandbox.world.write_text(json.dumps({ADOPTED: {"size": 1, "name": "adopted"}}))
     if before is not None:
-        place.engine().up(STACK, before)
+        sandbox.engine().up(STACK, before)
 
 
-def killed(place: Place, operation: Operation, last: int) -> bool:
-    """Carry the operation out in a process that ends at a moment; say whether it came to that."""
-    return in_a_process(lambda: operation(place.engine(Moments(last)))) == KILLED
+def run_and_kill(sandbox: Sandbox, operation: Operation, last: int) -> bool:
+    """Runs the operation in a process that dies at kill point `last`. Returns whether it died."""
+    return in_a_process(lambda: operation(sandbox.engine(Moments(last)))) == KILLED
 
 
-def carried_on(place: Place, after: Program) -> None:
-    """Go on after a kill, and check that all is as it should be."""
-    if place.locked():
+def assert_recovers(sandbox: Sandbox, after: Program) -> None:
+    if sandbox.locked():
         with pytest.raises(ConcurrentUpdateError):
-            place.engine().up(STACK, after)
-        place.engine().cancel(STACK)
-    states.assert_in_order(place.latest().get("resources", []))
+            sandbox.engine().up(STACK, after)
+        sandbox.engine().cancel(STACK)
+    states.assert_in_order(sandbox.latest().get("resources", []))
 
-    place.engine().up(STACK, after)
+    sandbox.engine().up(STACK, after)
 
-    resources = place.latest()["resources"]
+    resources = sandbox.latest()["resources"]
     states.assert_in_order(resources)
-    assert "pending_operations" not in place.latest()
-    assert place.exists() == place.recorded() - {ADOPTED}
+    assert "pending_operations" not in sandbox.latest()
+    assert sandbox.exists() == sandbox.recorded() - {ADOPTED}
     assert len({item["urn"] for item in resources}) == len(resources)
-    assert place.engine().up(STACK, after).changes.keys() == {"same"}
+    assert sandbox.engine().up(STACK, after).changes.keys() == {"same"}

@@ -22,7 +22,7 @@ def things(**named: Properties) -> Any:
     return program
 
 
-def test_an_exception_of_the_program_fails_the_update_and_keeps_what_was_done(
+def test_program_error_fails_update_and_keeps_progress(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a={}, old={}))
@@ -41,7 +41,7 @@ def test_an_exception_of_the_program_fails_the_update_and_keeps_what_was_done(
     assert engine.history(stack)[0]["result"] == "failed"
 
 
-def test_an_exception_in_an_output_fails_the_update(engine: Engine, stack: StackRef) -> None:
+def test_output_error_fails_update(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         thing = Thing("a")
         pulumi.export("x", thing.id.apply(lambda _: 1 / 0))
@@ -50,7 +50,7 @@ def test_an_exception_in_an_output_fails_the_update(engine: Engine, stack: Stack
         engine.up(stack, program)
 
 
-def test_outputs_of_a_failed_run_lie_over_the_old_ones(engine: Engine, stack: StackRef, world: World) -> None:
+def test_failed_run_merges_outputs(engine: Engine, stack: StackRef, world: World) -> None:
     def program(version: int) -> Any:
         def run() -> None:
             pulumi.export("version", version)
@@ -66,5 +66,5 @@ def test_outputs_of_a_failed_run_lie_over_the_old_ones(engine: Engine, stack: St
         engine.up(stack, program(2))
 
     assert engine.outputs(stack).values["only_first"] is True
-    world.heal()
+    world.clear_faults()
     assert engine.up(stack, program(2)).outputs == {"version": 2}

@@ -13,42 +13,42 @@ NAMES = tuple("abcdefgh")
 
 
 @pytest.mark.parametrize(("parallel", "together"), [(2, len(NAMES)), (1, 1)])
-def test_deletions_that_only_wait_take_no_place(
+def test_waiting_deletes_release_their_slot(
     engine: Engine, stack: StackRef, world: World, parallel: int, together: int
 ):
-    """With a limit of one they are what the user wants: one after the other."""
+    """With a limit of one, deletions stay strictly sequential."""
     engine.up(stack, lambda: [Thing(name) for name in NAMES] and None)
-    met = threading.Barrier(together)
-    most, waits, lock = 0, 0, threading.Lock()
+    barrier = threading.Barrier(together)
+    peak, waits, lock = 0, 0, threading.Lock()
 
     def wait(_: str, __: object) -> None:
-        nonlocal most, waits
+        nonlocal peak, waits
         with waiting():
             with lock:
                 waits += 1
-                most = max(most, waits)
-            met.wait(20)
+                peak = max(peak, waits)
+            barrier.wait(20)
             with lock:
                 waits -= 1
 
     world.faults |= {("delete", name): wait for name in NAMES}
     engine.destroy(stack, options=Options(parallel=parallel))
 
-    assert most == together
+    assert peak == together
     assert world.resources == {}
 
 
-def test_deletions_that_work_keep_to_the_limit(engine: Engine, stack: StackRef, world: World):
+def test_active_deletes_respect_limit(engine: Engine, stack: StackRef, world: World):
     engine.up(stack, lambda: [Thing(name) for name in NAMES] and None)
-    most, calls, lock = 0, 0, threading.Lock()
+    peak, calls, lock = 0, 0, threading.Lock()
 
     def work(_: str, __: object) -> None:
-        nonlocal most, calls
+        nonlocal peak, calls
         with waiting():
             pass
         with lock:
             calls += 1
-            most = max(most, calls)
+            peak = max(peak, calls)
         threading.Event().wait(0.02)
         with lock:
             calls -= 1
@@ -56,18 +56,18 @@ def test_deletions_that_work_keep_to_the_limit(engine: Engine, stack: StackRef, 
     world.faults |= {("delete", name): work for name in NAMES}
     engine.destroy(stack, options=Options(parallel=2))
 
-    assert most <= 2
+    assert peak <= 2
     assert world.resources == {}
 
 
 def test_parallel_creation_is_limited(make_engine: Any, stack: StackRef, world: World) -> None:
     engine = make_engine(parallel=1)
     running: list[int] = [0]
-    most: list[int] = [0]
+    peak: list[int] = [0]
 
     def count(_: str, __: dict[str, Any]) -> None:
         running[0] += 1
-        most[0] = max(most[0], running[0])
+        peak[0] = max(peak[0], running[0])
         running[0] -= 1
 
     for index in range(6):
@@ -78,17 +78,17 @@ def test_parallel_creation_is_limited(make_engine: Any, stack: StackRef, world: 
             Thing(f"t{index}")
 
     assert engine.up(stack, program).changes == {"create": 7}
-    assert most == [1]
+    assert peak == [1]
 
 
-def test_independent_resources_are_created_at_the_same_time(
+def test_independent_resources_are_created_concurrently(
     engine: Engine, stack: StackRef, world: World
 ) -> None:
-    started, go_on = world.hang("create", "a")
+    started, resume = world.hang("create", "a")
 
     def b(_: str, __: dict[str, Any]) -> None:
         assert started.wait(20)
-        go_on.set()
+        resume.set()
 
     world.faults["create", "b"] = b
 

@@ -1,6 +1,7 @@
-"""Random programs, edits, failures and crashes: whatever happens, the engine finds its way back.
+"""The engine recovers from random programs, edits, failures and crashes.
 
-A longer search: HYPOTHESIS_PROFILE=long (an hour's worth), or ENGINE_MODEL_EXAMPLES=<number of stories>.
+For a longer search, set HYPOTHESIS_PROFILE=long (about an hour) or ENGINE_MODEL_EXAMPLES=<number of
+examples>.
 """
 
 import os
@@ -15,7 +16,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 from engine import Engine
 from engine.options import Options
 from engine.state import encryption
-from engine.tests.model import STACK, TROUBLES, Model, Node, Trouble, changed, matches, program
+from engine.tests.model import FAULT_KINDS, STACK, Fault, Model, Node, assert_converged, program, replace_node
 from tests import salts
 
 LONG = os.environ.get("HYPOTHESIS_PROFILE") == "long"
@@ -27,9 +28,9 @@ THINGS = [rank for rank, kind in KINDS.items() if kind == "thing"]
 
 small = st.integers(1, 2)
 flag = st.booleans()
-cuts = st.sampled_from([None, None, None, *range(25)])
-mishaps = st.none() | st.builds(
-    lambda call, kind: Trouble(call, *kind), st.integers(0, 5), st.sampled_from(TROUBLES)
+crash_points = st.sampled_from([None, None, None, *range(25)])
+faults = st.none() | st.builds(
+    lambda call, kind: Fault(call, *kind), st.integers(0, 5), st.sampled_from(FAULT_KINDS)
 )
 
 
@@ -69,10 +70,10 @@ def nodes(rank: int) -> st.SearchStrategy[Node]:
 
 
 def write(blueprint: dict[int, Node], data: Any) -> None:
-    """Add a resource to the program, or write it anew; its former names stay its own."""
+    """Adds or replaces a resource in the program, keeping its former names."""
     rank = data.draw(st.sampled_from(sorted(KINDS)))
     old = blueprint.get(rank)
-    blueprint[rank] = changed(data.draw(nodes(rank)), renames=old.renames if old else 0)
+    blueprint[rank] = replace_node(data.draw(nodes(rank)), renames=old.renames if old else 0)
 
 
 def change(blueprint: dict[int, Node], data: Any) -> None:
@@ -83,10 +84,10 @@ def change(blueprint: dict[int, Node], data: Any) -> None:
         keys = ["forced"] if node.kind != "thing" else ["size", "size", "secret", "forced", "first"]
         key = data.draw(st.sampled_from(keys))
         value = getattr(node, key)
-        blueprint[rank] = changed(node, **{key: not value if isinstance(value, bool) else 3 - value})
+        blueprint[rank] = replace_node(node, **{key: not value if isinstance(value, bool) else 3 - value})
 
 
-def take_out(blueprint: dict[int, Node], data: Any) -> None:
+def remove(blueprint: dict[int, Node], data: Any) -> None:
     """Take a resource out of the program."""
     if blueprint:
         del blueprint[data.draw(st.sampled_from(sorted(blueprint)))]
@@ -96,17 +97,17 @@ def rename(blueprint: dict[int, Node], data: Any) -> None:
     """Give a resource a new name, its former ones as aliases."""
     rank = data.draw(st.sampled_from(sorted(blueprint))) if blueprint else None
     if rank is not None and blueprint[rank].renames < 3:
-        blueprint[rank] = changed(blueprint[rank], renames=blueprint[rank].renames + 1)
+        blueprint[rank] = replace_node(blueprint[rank], renames=blueprint[rank].renames + 1)
 
 
-EDITS = [change, change, change, write, take_out, rename]
+EDITS = [change, change, change, write, remove, rename]
 
 
-class Story(RuleBasedStateMachine):
-    """One stack through edits, operations, troubles and cuts.
+class StackMachine(RuleBasedStateMachine):
+    """Takes one stack through edits, operations, faults and crashes.
 
-    What is drawn never depends on what the engine did: independent resources come in any order, so that the
-    same story can run into its troubles elsewhere the next time.
+    Drawn values never depend on the engine's behaviour. Independent resources run in any order, so the same
+    example can hit its faults at different calls.
     """
 
     def __init__(self) -> None:
@@ -115,7 +116,7 @@ class Story(RuleBasedStateMachine):
 
     @initialize(finds=flag, data=st.data())
     def begin(self, finds: bool, data: Any) -> None:
-        """Begin with a program of most resources, and mostly with what it wants already there."""
+        """Starts with a program that has most resources, usually already deployed."""
         self.model = Model(finds=finds)
         for rank in sorted(KINDS):
             if data.draw(st.sampled_from([True, True, True, False])):
@@ -123,16 +124,16 @@ class Story(RuleBasedStateMachine):
         if data.draw(st.sampled_from([True, True, False])):
             assert self.model.run(self.model.up()) is None
 
-    @rule(data=st.data(), trouble=mishaps, changes=cuts, go_on=flag)
-    def edit_and_up(self, data: Any, trouble: Trouble | None, changes: int | None, go_on: bool) -> None:
-        """Change the program and update, whatever comes in between."""
+    @rule(data=st.data(), trouble=faults, changes=crash_points, go_on=flag)
+    def edit_and_up(self, data: Any, trouble: Fault | None, changes: int | None, go_on: bool) -> None:
+        """Edits the program and updates, with an optional fault or crash."""
         for edit in data.draw(st.lists(st.sampled_from(EDITS), min_size=1, max_size=3)):
             edit(self.model.blueprint, data)
         options = Options(continue_on_error=go_on)
         self.model.run(self.model.up(options=options), trouble=trouble, changes=changes)
 
-    @rule(trouble=mishaps, changes=cuts)
-    def refresh_and_up(self, trouble: Trouble | None, changes: int | None) -> None:
+    @rule(trouble=faults, changes=crash_points)
+    def refresh_and_up(self, trouble: Fault | None, changes: int | None) -> None:
         """Update with a refresh before."""
         failure = self.model.run(
             self.model.up(options=Options(refresh=True)), trouble=trouble, changes=changes
@@ -140,11 +141,11 @@ class Story(RuleBasedStateMachine):
         if failure is None:
             self.model.drifted.clear()
 
-    @rule(ranks=st.sets(st.sampled_from(THINGS), min_size=1, max_size=2), trouble=mishaps, replace=flag)
-    def up_to_targets(self, ranks: set[int], trouble: Trouble | None, replace: bool) -> None:
+    @rule(ranks=st.sets(st.sampled_from(THINGS), min_size=1, max_size=2), trouble=faults, replace=flag)
+    def up_to_targets(self, ranks: set[int], trouble: Fault | None, replace: bool) -> None:
         """Update some resources only, or replace them; all others are left alone."""
         world = self.model.world
-        before = {id_: world.resources[id_] for id_ in self.model.bystanders(ranks)}
+        before = {id_: world.resources[id_] for id_ in self.model.unaffected_ids(ranks)}
         urns = tuple(
             f"**::{self.model.blueprint[rank].name}" for rank in ranks if rank in self.model.blueprint
         )
@@ -160,17 +161,17 @@ class Story(RuleBasedStateMachine):
         self.model.run(lambda engine: engine.preview(STACK, program(self.model.blueprint)))
         assert (self.model.files, self.model.world.resources) == (files, world)
 
-    @rule(changes=cuts)
+    @rule(changes=crash_points)
     def refresh(self, changes: int | None) -> None:
-        """Refresh, and what was done behind the engine's back is known."""
+        """Refreshes, which records all drift."""
         if not self.model.exists():
             return
         failure = self.model.run(lambda engine: engine.refresh(STACK), changes=changes)
         if failure is None:
             self.model.drifted.clear()
 
-    @rule(trouble=mishaps, changes=cuts)
-    def destroy(self, trouble: Trouble | None, changes: int | None) -> None:
+    @rule(trouble=faults, changes=crash_points)
+    def destroy(self, trouble: Fault | None, changes: int | None) -> None:
         """Destroy; what is protected stays."""
         if not self.model.exists():
             return
@@ -193,24 +194,24 @@ class Story(RuleBasedStateMachine):
 
     @rule()
     def settle(self) -> None:
-        """Bring all to the program, without trouble: then all agree, and nothing is left to do."""
+        """Updates without faults, and checks that the stack converges."""
         model = self.model
         self._refresh_if_drifted()
         self._free_protected()
         pending = bool(model.pending)
-        foretold = _steps(model.engine().preview(STACK, program(model.blueprint)))
+        previewed = _steps(model.engine().preview(STACK, program(model.blueprint)))
         done: list[Any] = []
         failure = model.run(lambda engine: done.append(engine.up(STACK, program(model.blueprint))))
         assert failure is None, failure
         if not pending:
-            assert _steps(done[0]) == foretold
-        matches(model)
+            assert _steps(done[0]) == previewed
+        assert_converged(model)
         again: list[Any] = []
         model.run(lambda engine: again.append(engine.up(STACK, program(model.blueprint))))
         assert again[0].changes.keys() <= {"same"}
 
     def teardown(self) -> None:
-        """Every story ends with all in order, and leaves nothing behind."""
+        """Every example ends by converging and destroying the stack."""
         model = self.model
         self.settle()
         model.blueprint = {}
@@ -224,15 +225,15 @@ class Story(RuleBasedStateMachine):
             self.model.drifted.clear()
 
     def _free_protected(self) -> None:
-        """Take all protection away: by updates as far as they get, else as `pulumi state unprotect` does."""
+        """Removes all protection by an update or, if that fails, as `pulumi state unprotect` does."""
         model = self.model
-        wanted = dict(model.blueprint)
-        model.blueprint = {rank: changed(node, protect=False) for rank, node in wanted.items()}
+        original = dict(model.blueprint)
+        model.blueprint = {rank: replace_node(node, protect=False) for rank, node in original.items()}
         failure = model.run(model.up())
         if failure is not None:
             assert "it is protected" in str(failure), failure
             model.run(_unprotect)
-        model.blueprint = wanted
+        model.blueprint = original
 
 
 def _unprotect(engine: Engine) -> None:
@@ -249,17 +250,17 @@ def _steps(result: Any) -> Counter[tuple[str, str]]:
 
 @pytest.fixture(autouse=True)
 def one_salt(monkeypatch: pytest.MonkeyPatch) -> None:
-    """All stories are one test, and deriving a key takes longer than a story."""
+    """Reuses one salt, because deriving a key takes longer than an example."""
     monkeypatch.setattr(encryption, "new_state", salts.record)
 
 
-TestStory = Story.TestCase
-TestStory.settings = settings(
+TestStackMachine = StackMachine.TestCase
+TestStackMachine.settings = settings(
     max_examples=EXAMPLES,
     stateful_step_count=30 if LONG else 10,
     deadline=None,
     database=None,
     derandomize=not LONG,
     suppress_health_check=list(HealthCheck),
-    phases=list(Phase) if LONG else [Phase.explicit, Phase.generate],  # making stories short takes minutes
+    phases=list(Phase) if LONG else [Phase.explicit, Phase.generate],  # shrinking takes minutes
 )

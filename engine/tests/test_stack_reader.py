@@ -1,4 +1,4 @@
-"""Stacks are read without a lock, also while somebody changes them."""
+"""Stacks are read without a lock, even during an update."""
 
 import pulumi
 
@@ -6,7 +6,7 @@ from engine import Engine, StackRef
 from engine.tests.fake import Thing
 
 
-def test_outputs_of_a_stack_that_is_being_changed_can_be_read(engine: Engine, stack: StackRef) -> None:
+def test_reads_outputs_during_update(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         Thing("a")
         pulumi.export("size", 1)

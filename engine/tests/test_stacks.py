@@ -1,4 +1,4 @@
-"""Stacks are made, listed, renamed, exported, imported and removed; none is ever lost on the way."""
+"""Creating, listing, renaming, exporting, importing and removing stacks."""
 
 import contextlib
 import datetime
@@ -23,14 +23,14 @@ from engine import (
     StackRef,
 )
 from engine.state import encryption
-from engine.tests.fake import Thing, World, family
+from engine.tests.fake import Thing, World, linked_resources
 from tests import states
 
 NEW = StackRef("proj", "prod")
 
 
-class Failing(FileBackend):
-    """A folder whose calls that change it fail from the n-th on."""
+class FailingBackend(FileBackend):
+    """A file backend whose writes fail from the n-th on."""
 
     def __init__(self, root: Path, calls: int) -> None:
         super().__init__(root)
@@ -62,7 +62,7 @@ class Failing(FileBackend):
         super().delete(key)
 
 
-def test_a_new_stack_is_the_smallest_checkpoint(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_init_writes_minimal_checkpoint(engine: Engine, stack: StackRef, root: Path) -> None:
     engine.init(stack)
 
     document = json.loads(states.checkpoint_file(root, stack).read_text())
@@ -74,8 +74,8 @@ def test_a_new_stack_is_the_smallest_checkpoint(engine: Engine, stack: StackRef,
     assert engine.up(stack, lambda: Thing("a"), expect=ABSENT).changes == {"create": 2}
 
 
-def test_a_name_that_is_taken_is_refused_in_pulumis_words(engine: Engine, stack: StackRef) -> None:
-    engine.up(stack, family)
+def test_rejects_existing_stack_name(engine: Engine, stack: StackRef) -> None:
+    engine.up(stack, linked_resources)
     engine.init(NEW)
 
     for attempt in (
@@ -85,10 +85,10 @@ def test_a_name_that_is_taken_is_refused_in_pulumis_words(engine: Engine, stack:
     ):
         with pytest.raises(StackAlreadyExists, match="stack 'organization/proj/dev' already exists"):
             attempt()
-    assert engine.up(stack, family).changes == {"same": 5}
+    assert engine.up(stack, linked_resources).changes == {"same": 5}
 
 
-def test_a_given_salt_record_is_that_of_new_stacks(root: Path, stack: StackRef) -> None:
+def test_new_stack_uses_given_salt(root: Path, stack: StackRef) -> None:
     """The configuration file has one already; Pulumi expects the same in both places."""
     salt = encryption.new_state("word")
     engine = Engine(FileBackend(root), {}, passphrase="word", salt=salt)
@@ -100,8 +100,8 @@ def test_a_given_salt_record_is_that_of_new_stacks(root: Path, stack: StackRef) 
     assert encryption.decrypt(encryption.open_state("word", salt), token) == "hello"
 
 
-def test_a_rename_takes_history_and_tags_along(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, family, message="first")
+def test_rename_moves_history_and_tags(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, linked_resources, message="first")
     (root / ".pulumi/stacks/proj/dev.pulumi-tags").write_text('{"version":1,"tags":{"a":"b"}}')
 
     engine.rename(stack, NEW)
@@ -116,7 +116,7 @@ def test_a_rename_takes_history_and_tags_along(engine: Engine, stack: StackRef, 
 
 
 def test_rename_locks_both_stacks(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, family)
+    engine.up(stack, linked_resources)
     for name in ("dev", "prod"):
         folder = root / ".pulumi/locks/organization/proj" / name
         folder.mkdir(parents=True, exist_ok=True)
@@ -129,14 +129,14 @@ def test_rename_locks_both_stacks(engine: Engine, stack: StackRef, root: Path) -
     assert engine.stacks("proj") == ["dev"]
 
 
-def test_a_rename_that_is_cut_off_anywhere_can_be_made_again(tmp_path: Path, world: World) -> None:
+def test_interrupted_rename_can_be_retried(tmp_path: Path, world: World) -> None:
     stack = StackRef("proj", "dev")
     for calls in range(100):
         folder = tmp_path / str(calls)
         engine = Engine(FileBackend(folder), {"fake": world.provider})
-        engine.up(stack, family)
+        engine.up(stack, linked_resources)
         with contextlib.suppress(BackendError):
-            Engine(Failing(folder, calls), {}).rename(stack, NEW)
+            Engine(FailingBackend(folder, calls), {}).rename(stack, NEW)
             break
         for ref in (stack, NEW):
             engine.cancel(ref)
@@ -145,31 +145,31 @@ def test_a_rename_that_is_cut_off_anywhere_can_be_made_again(tmp_path: Path, wor
             engine.rename(stack, NEW)
         assert engine.stacks("proj") == ["prod"], calls
         assert len(engine.history(NEW)) == 1, calls
-        assert engine.up(NEW, family).changes == {"same": 5}, calls
+        assert engine.up(NEW, linked_resources).changes == {"same": 5}, calls
     assert calls > 5
 
 
-def test_stacks_are_listed_with_what_they_are_like(engine: Engine, root: Path) -> None:
+def test_lists_stack_summaries(engine: Engine, root: Path) -> None:
     before = datetime.datetime.now(datetime.UTC)
-    engine.up(StackRef("proj", "b"), family)
+    engine.up(StackRef("proj", "b"), linked_resources)
     engine.init(StackRef("proj", "a"))
     engine.up(StackRef("other", "c"), lambda: Thing("x"))
     lock = root / ".pulumi/locks/organization/proj/b/1.json"
     lock.write_text("{}")
 
-    found = engine.list_stacks()
+    summaries = engine.list_stacks()
 
-    assert [(str(item.ref), item.resource_count, item.locked) for item in found] == [
+    assert [(str(item.ref), item.resource_count, item.locked) for item in summaries] == [
         ("other/c", 3, False),
         ("proj/a", 0, False),
         ("proj/b", 6, True),
     ]
-    assert all(item.last_update and item.last_update >= before for item in found)
+    assert all(item.last_update and item.last_update >= before for item in summaries)
     assert [item.ref.name for item in engine.list_stacks("proj")] == ["a", "b"]
     assert engine.list_stacks("none") == []
 
 
-def test_files_that_are_no_stack_are_not_listed(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_listing_ignores_unrelated_files(engine: Engine, stack: StackRef, root: Path) -> None:
     engine.init(stack)
     for name in (
         "proj/dev.json.bak",
@@ -193,7 +193,7 @@ def test_files_that_are_no_stack_are_not_listed(engine: Engine, stack: StackRef,
         ("", None),
     ],
 )
-def test_the_moment_of_the_last_update_is_what_the_manifest_says(
+def test_last_update_comes_from_manifest(
     engine: Engine, stack: StackRef, root: Path, text: str, moment: str | None
 ) -> None:
     engine.init(stack)
@@ -202,12 +202,12 @@ def test_the_moment_of_the_last_update_is_what_the_manifest_says(
     document["checkpoint"]["latest"]["manifest"]["time"] = text
     path.write_text(json.dumps(document))
 
-    [found] = engine.list_stacks("proj")
+    [summary] = engine.list_stacks("proj")
 
-    assert found.last_update == (moment and datetime.datetime.fromisoformat(moment))
+    assert summary.last_update == (moment and datetime.datetime.fromisoformat(moment))
 
 
-def test_a_stack_with_nothing_but_itself_is_removed(engine: Engine, stack: StackRef) -> None:
+def test_empty_stack_can_be_removed(engine: Engine, stack: StackRef) -> None:
     engine.up(stack, lambda: None)
     assert len(engine.resources(stack)) == 1
 
@@ -216,7 +216,7 @@ def test_a_stack_with_nothing_but_itself_is_removed(engine: Engine, stack: Stack
     assert engine.stacks("proj") == []
 
 
-def test_backups_go_with_the_stack_where_that_is_wanted(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_remove_can_delete_backups(engine: Engine, stack: StackRef, root: Path) -> None:
     engine.up(stack, lambda: Thing("a"))
 
     engine.remove(stack, force=True, remove_backups=True)
@@ -224,7 +224,7 @@ def test_backups_go_with_the_stack_where_that_is_wanted(engine: Engine, stack: S
     assert [path.name for path in root.rglob("*") if path.is_file()] == ["meta.yaml"]
 
 
-def test_an_export_can_show_secrets_and_be_imported_again(root: Path, stack: StackRef, world: World) -> None:
+def test_plaintext_export_can_be_imported(root: Path, stack: StackRef, world: World) -> None:
     engine = Engine(FileBackend(root), {"fake": world.provider}, passphrase="word")
 
     def program() -> None:
@@ -233,29 +233,29 @@ def test_an_export_can_show_secrets_and_be_imported_again(root: Path, stack: Sta
     engine.up(stack, program)
     assert "hidden" not in json.dumps(engine.export(stack))
 
-    shown = engine.export(stack, show_secrets=True)
+    exported = engine.export(stack, show_secrets=True)
 
-    assert '{"plaintext": "\\"hidden\\""' in json.dumps(shown).replace(
+    assert '{"plaintext": "\\"hidden\\""' in json.dumps(exported).replace(
         '"4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", ', ""
     )
-    assert engine.import_deployment(stack, shown) == ()
+    assert engine.import_deployment(stack, exported) == ()
     assert "hidden" not in states.checkpoint_file(root, stack).read_text()
     assert engine.up(stack, program).changes == {"same": 2}
 
 
-def imported(engine: Engine, stack: StackRef, change: Callable[[dict[str, Any]], object]) -> dict[str, Any]:
+def modified_export(
+    engine: Engine, stack: StackRef, change: Callable[[dict[str, Any]], object]
+) -> dict[str, Any]:
     """Return the stack's export with something done to its deployment."""
     exported = engine.export(stack)
     change(exported["deployment"])
     return exported
 
 
-def test_deployments_that_break_an_invariant_are_imported_by_force_only(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
-    engine.up(stack, family)
+def test_importing_invalid_deployment_requires_force(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, linked_resources)
     before = states.checkpoint_file(root, stack).read_bytes()
-    broken = imported(engine, stack, lambda deployment: deployment["resources"].pop(2))
+    broken = modified_export(engine, stack, lambda deployment: deployment["resources"].pop(2))
 
     with pytest.raises(
         CheckpointRefused, match=r"failed the integrity check: .* Importing this could be dangerous"
@@ -268,9 +268,7 @@ def test_deployments_that_break_an_invariant_are_imported_by_force_only(
     assert len(states.resources(root, stack)) == 5
 
 
-def test_resources_of_another_stack_are_imported_by_force_only(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_importing_other_stack_requires_force(engine: Engine, stack: StackRef, root: Path) -> None:
     engine.up(stack, lambda: Thing("a"))
     exported = engine.export(stack)
 
@@ -282,9 +280,9 @@ def test_resources_of_another_stack_are_imported_by_force_only(
     assert states.names(root, NEW) == states.names(root, stack)
 
 
-def test_an_import_tells_which_pending_operations_it_drops(engine: Engine, stack: StackRef) -> None:
+def test_import_warns_about_dropped_operations(engine: Engine, stack: StackRef) -> None:
     engine.up(stack, lambda: Thing("a"))
-    exported = imported(
+    exported = modified_export(
         engine,
         stack,
         lambda deployment: deployment.update(
@@ -320,7 +318,7 @@ def test_a_passphrase_is_changed(root: Path, stack: StackRef, world: World) -> N
     assert not {part for part in ciphertexts.split('"') if part.startswith("v1:")} & set(after.split('"'))
 
 
-def test_a_passphrase_is_changed_by_who_knows_it_only(root: Path, stack: StackRef, world: World) -> None:
+def test_changing_passphrase_requires_old_one(root: Path, stack: StackRef, world: World) -> None:
     engine = Engine(FileBackend(root), {"fake": world.provider}, passphrase="old")
     engine.up(stack, secret_program)
     before = states.checkpoint_file(root, stack).read_bytes()
@@ -331,9 +329,7 @@ def test_a_passphrase_is_changed_by_who_knows_it_only(root: Path, stack: StackRe
     assert states.checkpoint_file(root, stack).read_bytes() == before
 
 
-def test_a_stack_without_secrets_gets_its_first_passphrase(
-    engine: Engine, stack: StackRef, root: Path, world: World
-) -> None:
+def test_sets_first_passphrase(engine: Engine, stack: StackRef, root: Path, world: World) -> None:
     engine.up(stack, lambda: Thing("a"))
 
     record = engine.change_passphrase(stack, "new")
@@ -345,7 +341,7 @@ def test_a_stack_without_secrets_gets_its_first_passphrase(
 
 
 @pytest.mark.parametrize("operation", ["up", "destroy", "refresh", "init", "remove", "import"])
-def test_a_backend_that_fails_at_any_call_leaves_a_sound_state(
+def test_backend_failure_leaves_valid_state(
     tmp_path: Path, world: World, stack: StackRef, operation: str
 ) -> None:
     """Each call that changes a file fails in turn, and all after it."""
@@ -353,9 +349,9 @@ def test_a_backend_that_fails_at_any_call_leaves_a_sound_state(
         folder = tmp_path / str(calls)
         healthy = Engine(FileBackend(folder), {"fake": world.provider})
         if operation != "init":
-            healthy.up(stack, family)
+            healthy.up(stack, linked_resources)
         exported = None if operation == "init" else healthy.export(stack)
-        failing = Engine(Failing(folder, calls), {"fake": world.provider})
+        failing = Engine(FailingBackend(folder, calls), {"fake": world.provider})
         actions: dict[str, Callable[[], object]] = {
             "up": lambda failing=failing: failing.up(stack, lambda: Thing("other")),
             "destroy": lambda failing=failing: failing.destroy(stack),

@@ -1,4 +1,4 @@
-"""One case for each resource type: how it is declared, changed, replaced, and changed behind our back."""
+"""One test case per resource type: its inputs, an update, a replacement and drift."""
 
 import json
 from collections.abc import Callable
@@ -39,9 +39,9 @@ class Case:
     edited: Props = field(default_factory=dict)
     """Inputs that change in place; empty where nothing can."""
     replaced: Props = field(default_factory=dict)
-    """Inputs that make another resource of it."""
+    """Inputs that force a replacement."""
     drift: Callable[[Cloud, Props], Any] | None = None
-    """Changes the resource of these outputs behind the stack's back."""
+    """Causes drift in the resource that has these outputs."""
     absent: Props = field(default_factory=dict)
     """Inputs that an import does not bring back, since the service does not report them."""
 

@@ -1,4 +1,4 @@
-"""An emulated AWS (moto's server) as the tests use it: what is there, and what was asked of it."""
+"""An emulated AWS account (moto's server) that records the provider's requests."""
 
 import functools
 import json
@@ -16,7 +16,7 @@ from engine import Engine, FileBackend, StackRef
 from engine.aws import AwsProviders
 from engine.aws.config import SERVICES
 from engine.tests.aws import stubs
-from engine.tests.aws.stubs import refusal
+from engine.tests.aws.stubs import client_error
 from tests import salts
 
 REGION = "eu-west-1"
@@ -35,8 +35,8 @@ class Cloud:
         """Operation and parameters of every request of the provider, in order."""
         self.faults: dict[str, Callable[[dict[str, Any]], None]] = {}
         """By operation: called with the parameters before a request; what it raises fails the call."""
-        self.answers: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = stubs.answers()
-        """By operation: answers in place of the server, for what moto does not have."""
+        self.answers: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = stubs.handlers()
+        """Stubbed responses by operation, for features that moto lacks."""
         self._watched = True
         self.providers = providers
         self.engine = Engine(
@@ -48,7 +48,7 @@ class Cloud:
 
     @property
     def config(self) -> dict[str, str]:
-        """The stack configuration that leads here."""
+        """The stack configuration that points to the emulator."""
         endpoints = [dict.fromkeys(SERVICES, self.address)]
         return {
             "aws:region": REGION,
@@ -64,12 +64,15 @@ class Cloud:
         return _client(service, self.address)
 
     def call(self, service: str, operation: str, **parameters: Any) -> Any:
-        """Ask the emulated AWS something, behind the provider's back."""
+        """Calls the emulated AWS directly, without recording the request."""
         with self.unwatched():
             return getattr(self.client(service), operation)(**parameters)
 
     def up(self, program: Program, **config: str) -> Any:
-        """Update the stack; the requests of before are forgotten. Configuration as `aws_region="..."`."""
+        """Clears the recorded requests and updates the stack.
+
+        Pass configuration as `aws_region="..."`.
+        """
         self.requests.clear()
         extra = {key.replace("_", ":", 1): value for key, value in config.items()}
         return self.engine.up(STACK, program, config={**self.config, **extra})
@@ -94,9 +97,9 @@ class Cloud:
     def state(self, name: str) -> dict[str, Any]:
         """The state record of the resource of that name."""
         deployment = self.engine.export(STACK)["deployment"]
-        found = [item for item in deployment.get("resources", ()) if item["urn"].endswith(f"::{name}")]
-        assert len(found) == 1, f"{name}: {[item['urn'] for item in deployment.get('resources', ())]}"
-        return found[0]
+        matches = [item for item in deployment.get("resources", ()) if item["urn"].endswith(f"::{name}")]
+        assert len(matches) == 1, f"{name}: {[item['urn'] for item in deployment.get('resources', ())]}"
+        return matches[0]
 
     @contextmanager
     def unwatched(self) -> Iterator[None]:
@@ -162,12 +165,12 @@ def bucket(**props: Any) -> Any:
     return program
 
 
-def refuse_times(cloud: Cloud, operation: str, count: int, code: str, message: str = "no") -> None:
-    """Have the first `count` requests of an operation refused."""
-    left = [refusal(code, operation, message=message)] * count
+def reject_requests(cloud: Cloud, operation: str, count: int, code: str, message: str = "no") -> None:
+    """Rejects the first `count` requests of an operation."""
+    errors = [client_error(code, operation, message=message)] * count
 
     def fault(_: dict[str, Any]) -> None:
-        if left:
-            raise left.pop()
+        if errors:
+            raise errors.pop()
 
     cloud.faults[operation] = fault

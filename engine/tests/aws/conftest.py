@@ -18,10 +18,10 @@ def moto_address() -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def aws_providers() -> Iterator[AwsProviders]:
-    """Providers whose clients serve all tests of a module: making one takes longer than most tests."""
-    made = AwsProviders()
-    yield made
-    made.close()
+    """Providers shared by a module's tests, because creating a client is slow."""
+    providers = AwsProviders()
+    yield providers
+    providers.close()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""What an environment has in AWS, as a program."""
+"""A Pulumi program for the AWS resources of an environment."""
 
 from collections.abc import Callable
 
@@ -13,10 +13,9 @@ ISSUER = "https://oidc.eks.eu-west-1.amazonaws.com/id/A1B2"
 ACCOUNT = "123456789012"
 
 
-def parts(environment: str = "prd", **given: str) -> Callable[[], None]:
-    """The program of what an environment has in AWS."""
-    here = {"awsRegion": REGION, "awsAccountId": ACCOUNT, "awsOidcIssuerUrl": ISSUER}
-    settings = PlatformSettings.parse({"environment": environment, **here, **given})
+def environment_program(environment: str = "prd", **overrides: str) -> Callable[[], None]:
+    aws_settings = {"awsRegion": REGION, "awsAccountId": ACCOUNT, "awsOidcIssuerUrl": ISSUER}
+    settings = PlatformSettings.parse({"environment": environment, **aws_settings, **overrides})
 
     def program() -> None:
         Storage("storage", component_args.storage(settings))

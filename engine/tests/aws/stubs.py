@@ -1,4 +1,4 @@
-"""Answers to what moto 5.2 does not have; each as the API reference describes it, kept in a dict."""
+"""In-memory stubs for operations that moto 5.2 lacks, based on the AWS API reference."""
 
 from typing import Any
 
@@ -7,17 +7,19 @@ from moto.core import DEFAULT_ACCOUNT_ID
 from moto.iam.models import iam_backends
 
 Parameters = dict[str, Any]
-Answers = dict[str, Any]
+Handlers = dict[str, Any]
 
 
-def refusal(code: str, operation: str = "Operation", status: int = 400, message: str = "no") -> ClientError:
-    """An error as a service answers it."""
-    answer = {"Error": {"Code": code, "Message": message}, "ResponseMetadata": {"HTTPStatusCode": status}}
-    return ClientError(answer, operation)
+def client_error(
+    code: str, operation: str = "Operation", status: int = 400, message: str = "no"
+) -> ClientError:
+    """Returns an AWS error response as a ClientError."""
+    response = {"Error": {"Code": code, "Message": message}, "ResponseMetadata": {"HTTPStatusCode": status}}
+    return ClientError(response, operation)
 
 
-def answers() -> Answers:
-    """All answers, by operation."""
+def handlers() -> Handlers:
+    """Returns all stub handlers by operation."""
     return {
         **_notifications({}),
         **_cache_rules({}),
@@ -26,8 +28,8 @@ def answers() -> Answers:
     }
 
 
-def _notifications(buckets: dict[str, Parameters]) -> Answers:
-    """S3 keeps an empty EventBridgeConfiguration; moto takes it for none."""
+def _notifications(buckets: dict[str, Parameters]) -> Handlers:
+    """S3 stores an empty EventBridgeConfiguration, but moto treats it as absent."""
 
     def put(parameters: Parameters) -> Parameters:
         buckets[parameters["Bucket"]] = parameters["NotificationConfiguration"]
@@ -39,11 +41,11 @@ def _notifications(buckets: dict[str, Parameters]) -> Answers:
     return {"put_bucket_notification_configuration": put, "get_bucket_notification_configuration": get}
 
 
-def _cache_rules(rules: dict[str, Parameters]) -> Answers:
-    def known(parameters: Parameters) -> Parameters:
+def _cache_rules(rules: dict[str, Parameters]) -> Handlers:
+    def get_rule(parameters: Parameters) -> Parameters:
         prefix = parameters.get("ecrRepositoryPrefix") or parameters["ecrRepositoryPrefixes"][0]
         if prefix not in rules:
-            raise refusal("PullThroughCacheRuleNotFoundException")
+            raise client_error("PullThroughCacheRuleNotFoundException")
         return rules[prefix]
 
     def create(parameters: Parameters) -> Parameters:
@@ -51,17 +53,17 @@ def _cache_rules(rules: dict[str, Parameters]) -> Answers:
         return rules.setdefault(parameters["ecrRepositoryPrefix"], rule)
 
     def update(parameters: Parameters) -> Parameters:
-        known(parameters).update(parameters)
+        get_rule(parameters).update(parameters)
         return {}
 
     def delete(parameters: Parameters) -> Parameters:
-        known(parameters)
+        get_rule(parameters)
         return rules.pop(parameters["ecrRepositoryPrefix"])
 
     return {
         "create_pull_through_cache_rule": create,
         "describe_pull_through_cache_rules": lambda parameters: {
-            "pullThroughCacheRules": [dict(known(parameters))]
+            "pullThroughCacheRules": [dict(get_rule(parameters))]
         },
         "update_pull_through_cache_rule": update,
         "delete_pull_through_cache_rule": delete,

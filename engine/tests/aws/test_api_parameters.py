@@ -1,4 +1,4 @@
-"""Properties as parameters of the API, and back."""
+"""Conversion between resource properties and API parameters."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ LIFECYCLE = TYPES["aws:s3/bucketLifecycleConfiguration:BucketLifecycleConfigurat
 
 @settings(deadline=None)
 @given(found=st.lists(rules, max_size=3))
-def test_rules_survive_the_way_to_the_api_and_back(found: list[dict[str, Any]]) -> None:
+def test_rules_round_trip_through_api_parameters(found: list[dict[str, Any]]) -> None:
     fields = LIFECYCLE.props["rules"].fields
     back = [from_api(fields, to_api(fields, rule)) for rule in found]
 

@@ -1,4 +1,4 @@
-"""What checking fills in and what it refuses; pure."""
+"""Input validation and defaults."""
 
 import string
 from typing import Any
@@ -37,7 +37,7 @@ def reasons(*arguments: Any, **named: Any) -> list[str]:
     return [failure.reason for failure in check(*arguments, **named).failures]
 
 
-def test_a_bucket_gets_a_name_of_its_own_and_the_defaults_that_pulumi_records() -> None:
+def test_bucket_gets_generated_name_and_defaults() -> None:
     inputs = check(BUCKET, {}, name="Source").inputs
 
     assert inputs["bucket"].startswith("source-")
@@ -46,15 +46,15 @@ def test_a_bucket_gets_a_name_of_its_own_and_the_defaults_that_pulumi_records() 
     assert inputs["__defaults"] == ["bucket", "forceDestroy"]
 
 
-def test_a_made_up_name_stays_and_a_given_one_is_not_kept_when_it_is_taken_away() -> None:
-    made_up = check(BUCKET, {}).inputs
-    given_ = check(BUCKET, {"bucket": "mine"}).inputs
+def test_only_generated_names_are_reused() -> None:
+    generated = check(BUCKET, {}).inputs
+    explicit = check(BUCKET, {"bucket": "mine"}).inputs
 
-    assert check(BUCKET, {}, made_up, seed=b"x" * 32).inputs == made_up
-    assert check(BUCKET, {}, given_).inputs["bucket"].startswith("source-")
+    assert check(BUCKET, {}, generated, seed=b"x" * 32).inputs == generated
+    assert check(BUCKET, {}, explicit).inputs["bucket"].startswith("source-")
 
 
-def test_a_fifo_queue_and_an_alias_get_names_of_the_form_that_aws_asks_for() -> None:
+def test_generated_names_follow_aws_formats() -> None:
     assert check(QUEUE, {"fifoQueue": True}).inputs["name"].endswith(".fifo")
     assert check("aws:kms/alias:Alias", {"targetKeyId": "x"}).inputs["name"].startswith("alias/source-")
     assert check("aws:s3/bucketObject:BucketObject", {"bucket": "b"}).inputs["key"] == "source"
@@ -98,17 +98,17 @@ def test_a_fifo_queue_and_an_alias_get_names_of_the_form_that_aws_asks_for() -> 
         pytest.param("aws:ec2/vpc:Vpc", {}, "run the stack with Pulumi's own engine", id="other type"),
     ],
 )
-def test_invalid_inputs_are_refused_by_name(token: str, news: dict[str, Any], reason: str) -> None:
-    assert any(reason in found for found in reasons(token, news)), reasons(token, news)
+def test_rejects_invalid_inputs(token: str, news: dict[str, Any], reason: str) -> None:
+    assert any(reason in message for message in reasons(token, news)), reasons(token, news)
 
 
-def test_mistakes_are_reported_all_at_once_and_without_secrets() -> None:
-    found = reasons(
+def test_reports_all_errors_without_secrets() -> None:
+    messages = reasons(
         VERSIONING, {"bukcet": "b", "versioningConfiguration": Secret({"status": "s3cr3t" * 2, "x": "y"})}
     )
 
-    assert len(found) == 4
-    assert not any(word == "y" for text in found for word in text.split())
+    assert len(messages) == 4
+    assert not any(word == "y" for text in messages for word in text.split())
 
 
 def test_unknown_values_pass() -> None:
@@ -117,14 +117,14 @@ def test_unknown_values_pass() -> None:
     assert check(VERSIONING, news).failures == ()
 
 
-def test_a_policy_may_be_an_object_and_nulls_are_nothing() -> None:
+def test_accepts_policy_object_and_ignores_nulls() -> None:
     result = check(ROLE, {"assumeRolePolicy": {"Version": "2012-10-17", "Statement": []}, "path": None})
 
     assert result.inputs["assumeRolePolicy"] == '{"Version":"2012-10-17","Statement":[]}'
     assert result.inputs["path"] == "/"
 
 
-def test_default_tags_lie_under_the_resources_own() -> None:
+def test_resource_tags_override_default_tags() -> None:
     tags = '{"tags": {"team": "lambda", "stage": "dev"}}'
 
     assert check(BUCKET, {"tags": {"stage": "prd"}}, defaultTags=tags).inputs["tags"] == {
@@ -140,7 +140,7 @@ names = st.text(string.ascii_letters + string.digits + "-", min_size=1, max_size
 
 @settings(deadline=None)
 @given(name=names, seed=st.binary(min_size=32, max_size=32))
-def test_names_are_made_of_the_seed_and_checking_twice_changes_nothing(name: str, seed: bytes) -> None:
+def test_check_is_deterministic_and_idempotent(name: str, seed: bytes) -> None:
     first = check(ROLE, {"assumeRolePolicy": TRUST}, name=name, seed=seed).inputs
 
     assert check(ROLE, {"assumeRolePolicy": TRUST}, name=name, seed=seed).inputs == first

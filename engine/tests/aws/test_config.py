@@ -1,4 +1,4 @@
-"""The provider's own configuration: what is refused, and what it does to resources."""
+"""Provider configuration: validation and its effect on resources."""
 
 import json
 import subprocess
@@ -20,7 +20,7 @@ def failures(news: dict[str, Any]) -> list[str]:
     return [failure.reason for failure in AwsProviders()().check_config(URN, {}, news).failures]
 
 
-def test_importing_and_configuring_the_provider_loads_no_boto3() -> None:
+def test_configuring_provider_does_not_import_boto3() -> None:
     code = (
         "import sys, engine.aws\n"
         "provider = engine.aws.AwsProviders()()\n"
@@ -53,14 +53,14 @@ def test_importing_and_configuring_the_provider_loads_no_boto3() -> None:
         pytest.param({"defaultTags": "x"}, "must be a JSON object", id="object"),
     ],
 )
-def test_wrong_configuration_is_refused_in_words_that_name_it(news: dict[str, Any], reason: str) -> None:
-    found = failures(news)
+def test_rejects_invalid_configuration(news: dict[str, Any], reason: str) -> None:
+    reasons = failures(news)
 
-    assert len(found) == 1
-    assert reason in found[0]
+    assert len(reasons) == 1
+    assert reason in reasons[0]
 
 
-def test_values_may_be_texts_as_pulumi_passes_them_or_typed() -> None:
+def test_accepts_string_and_typed_values() -> None:
     typed = {
         "s3UsePathStyle": True,
         "maxRetries": 3,
@@ -77,14 +77,14 @@ def test_values_may_be_texts_as_pulumi_passes_them_or_typed() -> None:
     assert settings_of(typed).endpoint("s3") == "http://x"
 
 
-def test_credentials_are_secrets_and_not_in_the_text_of_settings() -> None:
+def test_credentials_are_secret_and_hidden_from_repr() -> None:
     inputs = AwsProviders()().check_config(URN, {}, {"secretKey": "hush", "region": REGION}).inputs
 
     assert inputs["secretKey"] == Secret("hush")
     assert "hush" not in repr(settings_of(inputs))
 
 
-def test_a_change_of_the_configuration_replaces_no_resources() -> None:
+def test_config_change_replaces_no_resources() -> None:
     diff = AwsProviders()().diff_config(URN, {"region": "a", "token": "1"}, {"region": "b", "token": "1"})
 
     assert diff.changes
@@ -92,26 +92,26 @@ def test_a_change_of_the_configuration_replaces_no_resources() -> None:
     assert diff.replaces == ()
 
 
-def test_tags_of_others_are_neither_recorded_nor_removed(cloud: Cloud) -> None:
+def test_ignored_tags_are_not_recorded_or_removed(cloud: Cloud) -> None:
     def program() -> None:
         Resource("aws:s3/bucket:Bucket", "it", {"bucket": "shared", "tags": tags})
 
     ignored = {"aws_ignoreTags": json.dumps({"keyPrefixes": ["cost:"]})}
     tags = {"team": "lambda"}
     cloud.up(program, **ignored)
-    theirs = [{"Key": "cost:center", "Value": "7"}, {"Key": "team", "Value": "lambda"}]
-    cloud.call("s3", "put_bucket_tagging", Bucket="shared", Tagging={"TagSet": theirs})
+    external_tags = [{"Key": "cost:center", "Value": "7"}, {"Key": "team", "Value": "lambda"}]
+    cloud.call("s3", "put_bucket_tagging", Bucket="shared", Tagging={"TagSet": external_tags})
 
     cloud.refresh()
     assert cloud.up(program, **ignored).changes == {"same": 2}
     tags = {"team": "platform"}
     cloud.up(program, **ignored)
 
-    found = cloud.call("s3", "get_bucket_tagging", Bucket="shared")["TagSet"]
-    assert {tag["Key"]: tag["Value"] for tag in found} == {"cost:center": "7", "team": "platform"}
+    actual_tags = cloud.call("s3", "get_bucket_tagging", Bucket="shared")["TagSet"]
+    assert {tag["Key"]: tag["Value"] for tag in actual_tags} == {"cost:center": "7", "team": "platform"}
 
 
-def test_default_tags_are_on_every_resource_and_a_change_of_them_is_an_update(cloud: Cloud) -> None:
+def test_changing_default_tags_updates_resources(cloud: Cloud) -> None:
     def program() -> None:
         Resource("aws:iam/user:User", "it", {"name": "it", "tags": {"own": "1"}})
 

@@ -1,4 +1,4 @@
-"""Credentials: where they are looked for, and roles that are assumed."""
+"""Credential lookup and role assumption."""
 
 import json
 
@@ -10,7 +10,7 @@ from engine.provider import ProviderError
 from engine.tests.aws.cloud import REGION, Cloud, Resource
 
 
-def test_errors_for_missing_credentials_or_region_say_how_to_set_them(cloud: Cloud) -> None:
+def test_missing_credentials_or_region_error_has_hint(cloud: Cloud) -> None:
     with pytest.raises(ProviderError, match=r"no AWS region is configured; set aws:region"):
         _ = Session(settings_of({})).region
     with pytest.raises(ProviderError, match=r"set aws:profile, or aws:accessKey"):
@@ -19,7 +19,7 @@ def test_errors_for_missing_credentials_or_region_say_how_to_set_them(cloud: Clo
         Session(settings_of({"region": REGION, "profile": "nobody"})).identity()
 
 
-def test_a_role_is_assumed_once_for_all_calls(cloud: Cloud) -> None:
+def test_role_is_assumed_once(cloud: Cloud) -> None:
     role = "arn:aws:iam::123456789012:role/deployer"
 
     cloud.up(

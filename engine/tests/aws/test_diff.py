@@ -1,4 +1,4 @@
-"""What counts as a difference; pure."""
+"""Diffs of resource inputs."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -23,7 +23,7 @@ def test_tags_differ_key_by_key(tags: dict[str, str], changed: bool) -> None:
     assert bool(compare(BUCKET, {"tags": tags}, {"tags": new}).changes) is changed
 
 
-def test_a_difference_says_where_it_is_and_what_it_forces() -> None:
+def test_diff_reports_paths_and_replacements() -> None:
     old = {"bucket": "a", "forceDestroy": False, "tags": {"a": "1", "b": "2"}}
     diff = compare(BUCKET, old, {"bucket": "b", "forceDestroy": False, "tags": {"a": "3", "c.d": "4"}})
 
@@ -34,7 +34,7 @@ def test_a_difference_says_where_it_is_and_what_it_forces() -> None:
     assert diff.replaces == ("bucket",)
 
 
-def test_defaults_of_the_service_are_no_difference_and_removed_inputs_are() -> None:
+def test_diff_ignores_defaults_but_not_removed_inputs() -> None:
     old = {
         "name": "a",
         "imageScanningConfiguration": {"scanOnPush": False},
@@ -45,21 +45,21 @@ def test_defaults_of_the_service_are_no_difference_and_removed_inputs_are() -> N
     assert compare(ROLE, {"description": "x"}, {}).diffs == ("description",)
 
 
-def test_unknown_values_are_differences_and_replace_where_a_change_would() -> None:
+def test_unknown_values_count_as_changes() -> None:
     diff = compare(BUCKET, {"bucket": "a", "tags": {}}, {"bucket": UNKNOWN, "tags": UNKNOWN})
 
     assert diff.replaces == ("bucket",)
     assert set(diff.diffs) == {"bucket", "tags"}
 
 
-def test_ignored_paths_are_no_differences() -> None:
+def test_diff_skips_ignored_paths() -> None:
     old, new = {"bucket": "a", "tags": {"a": "1"}}, {"bucket": "b", "tags": {"a": "2"}}
 
     assert compare(BUCKET, old, new, ("tags",)).diffs == ("bucket",)
     assert compare(BUCKET, old, new, ("tags.a", "bucket")).changes is False
 
 
-def test_a_replacement_of_the_same_name_deletes_first() -> None:
+def test_same_name_replacement_deletes_first() -> None:
     old = {"name": "a", "path": "/"}
 
     assert compare(ROLE, old, {"name": "a", "path": "/x/", "__defaults": []}).delete_before_replace

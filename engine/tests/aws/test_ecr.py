@@ -11,7 +11,7 @@ from engine.tests.aws.cloud import Cloud, Resource
 pytestmark = pytest.mark.long
 
 
-def test_a_repository_with_images_stays_unless_it_is_forced(cloud: Cloud) -> None:
+def test_deleting_nonempty_repository_requires_force(cloud: Cloud) -> None:
     def program(**props: Any) -> Any:
         return lambda: Resource("aws:ecr/repository:Repository", "it", {"name": "functions", **props})
 

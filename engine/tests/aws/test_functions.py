@@ -9,18 +9,18 @@ from engine import UpdateFailed
 from engine.tests.aws.cloud import Cloud
 
 
-def invoked(cloud: Cloud, token: str, args: dict[str, Any]) -> Any:
+def invoke(cloud: Cloud, token: str, args: dict[str, Any]) -> Any:
     def program() -> None:
         pulumi.export("result", pulumi.runtime.invoke_output(token, args))
 
     return cloud.up(program)
 
 
-def test_the_caller_the_region_and_the_partition_are_told(cloud: Cloud) -> None:
-    caller = invoked(cloud, "aws:index/getCallerIdentity:getCallerIdentity", {}).outputs["result"]
-    region = invoked(cloud, "aws:index/getRegion:getRegion", {}).outputs["result"]
-    china = invoked(cloud, "aws:index/getRegion:getRegion", {"region": "cn-north-1"}).outputs["result"]
-    partition = invoked(cloud, "aws:index/getPartition:getPartition", {}).outputs["result"]
+def test_returns_caller_region_and_partition(cloud: Cloud) -> None:
+    caller = invoke(cloud, "aws:index/getCallerIdentity:getCallerIdentity", {}).outputs["result"]
+    region = invoke(cloud, "aws:index/getRegion:getRegion", {}).outputs["result"]
+    china = invoke(cloud, "aws:index/getRegion:getRegion", {"region": "cn-north-1"}).outputs["result"]
+    partition = invoke(cloud, "aws:index/getPartition:getPartition", {}).outputs["result"]
 
     assert caller["accountId"] == "123456789012"
     assert region["region"] == "eu-west-1"
@@ -31,13 +31,13 @@ def test_the_caller_the_region_and_the_partition_are_told(cloud: Cloud) -> None:
 
 
 def test_registry_credentials_are_secret(cloud: Cloud) -> None:
-    result = invoked(cloud, "aws:ecr/getAuthorizationToken:getAuthorizationToken", {})
+    result = invoke(cloud, "aws:ecr/getAuthorizationToken:getAuthorizationToken", {})
 
     assert result.outputs["result"]["userName"] == "AWS"
     assert result.outputs["result"]["password"]
     assert result.secret_names == {"result"}
 
 
-def test_an_unsupported_function_is_refused_by_name(cloud: Cloud) -> None:
+def test_rejects_unsupported_function(cloud: Cloud) -> None:
     with pytest.raises(UpdateFailed, match="the function aws:ec2/getVpc:getVpc is not supported"):
-        invoked(cloud, "aws:ec2/getVpc:getVpc", {})
+        invoke(cloud, "aws:ec2/getVpc:getVpc", {})

@@ -1,4 +1,4 @@
-"""IAM roles and policies: what is attached, what is not seen yet, what may be deleted."""
+"""Deletion of IAM roles and versioning of policies."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ from engine.tests.aws.cloud import Cloud, Resource
 pytestmark = pytest.mark.long
 
 
-def test_a_role_with_something_foreign_attached_stays_unless_it_is_forced(cloud: Cloud) -> None:
+def test_deleting_role_with_external_policy_requires_force(cloud: Cloud) -> None:
     def program(**props: Any) -> Any:
         return lambda: Resource("aws:iam/role:Role", "it", {"name": "it", "assumeRolePolicy": TRUST, **props})
 
@@ -25,7 +25,7 @@ def test_a_role_with_something_foreign_attached_stays_unless_it_is_forced(cloud:
     assert cloud.call("iam", "list_roles")["Roles"] == []
 
 
-def test_a_policy_keeps_no_more_versions_than_iam_allows(cloud: Cloud) -> None:
+def test_policy_versions_stay_within_iam_limit(cloud: Cloud) -> None:
     def program(number: int) -> Any:
         text = READ.replace(":source", f":source{number}")
         return lambda: Resource("aws:iam/policy:Policy", "it", {"policy": text})

@@ -10,7 +10,7 @@ from engine.tests.aws.catalogue import READ
 from engine.tests.aws.cloud import STACK, Cloud, Resource
 
 
-def test_an_access_keys_secret_is_encrypted_in_the_state_and_survives_a_refresh(cloud: Cloud) -> None:
+def test_access_key_secret_is_encrypted_and_survives_refresh(cloud: Cloud) -> None:
     def program() -> None:
         user = Resource("aws:iam/user:User", "storage", {})
         key = Resource("aws:iam/accessKey:AccessKey", "it", {"user": user.id}, outputs=("secret",))
@@ -25,7 +25,7 @@ def test_an_access_keys_secret_is_encrypted_in_the_state_and_survives_a_refresh(
     assert cloud.up(program).outputs == result.outputs
 
 
-def test_the_smtp_password_is_made_as_amazon_documents_it() -> None:
+def test_smtp_password_has_documented_format() -> None:
     # Version byte 4, then 32 bytes: the algorithm of the SES documentation, checked by its shape and salt.
     password = smtp_password("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", "eu-west-1")
 
@@ -35,7 +35,7 @@ def test_the_smtp_password_is_made_as_amazon_documents_it() -> None:
 
 
 @pytest.mark.long
-def test_a_user_with_keys_and_groups_goes_when_it_is_forced(cloud: Cloud) -> None:
+def test_force_destroys_user_with_keys_and_groups(cloud: Cloud) -> None:
     cloud.up(lambda: Resource("aws:iam/user:User", "it", {"name": "it", "forceDestroy": True}))
     cloud.call("iam", "create_access_key", UserName="it")
     cloud.call("iam", "create_group", GroupName="all")

@@ -5,23 +5,23 @@ import pytest
 
 from engine import UpdateFailed
 from engine.tests.aws.catalogue import READ, TRUST
-from engine.tests.aws.cloud import Cloud, Resource, refuse_times
+from engine.tests.aws.cloud import Cloud, Resource, reject_requests
 
 pytestmark = pytest.mark.long
 
 
-def test_an_attachment_waits_until_the_new_role_is_seen(cloud: Cloud) -> None:
+def test_attachment_retries_until_role_is_visible(cloud: Cloud) -> None:
     def program() -> None:
         role = Resource("aws:iam/role:Role", "role", {"assumeRolePolicy": TRUST})
         Resource("aws:iam/rolePolicy:RolePolicy", "it", {"role": role.id, "policy": READ})
 
-    refuse_times(cloud, "put_role_policy", 2, "NoSuchEntity")
+    reject_requests(cloud, "put_role_policy", 2, "NoSuchEntity")
 
     assert cloud.up(program).changes["create"] == 3
     assert cloud.writes.count("put_role_policy") == 3
 
 
-def test_the_wait_for_what_is_not_seen_ends_with_the_custom_timeout(cloud: Cloud) -> None:
+def test_retries_stop_at_custom_timeout(cloud: Cloud) -> None:
     def program() -> None:
         timeouts = pulumi.CustomTimeouts(create="1s")
         options = pulumi.ResourceOptions(custom_timeouts=timeouts)

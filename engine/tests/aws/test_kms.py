@@ -1,7 +1,7 @@
 from engine.tests.aws.cloud import Cloud, Resource
 
 
-def test_a_key_that_others_scheduled_for_deletion_is_made_anew(cloud: Cloud) -> None:
+def test_recreates_key_scheduled_for_deletion(cloud: Cloud) -> None:
     def program() -> None:
         Resource("aws:kms/key:Key", "it", {"description": "state"})
 

@@ -1,4 +1,4 @@
-"""An environment's buckets, repositories and roles, by pulumi-aws and our engine, in an emulated AWS."""
+"""Deploys an environment's buckets, repositories and roles to an emulated AWS."""
 
 import json
 from typing import Any
@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 from components import naming
 from engine.errors import EngineError
 from engine.tests.aws.cloud import REGION, Cloud
-from engine.tests.aws.environments import ACCOUNT, ISSUER, parts
+from engine.tests.aws.environments import ACCOUNT, ISSUER, environment_program
 
 pytestmark = pytest.mark.long
 
@@ -26,8 +26,7 @@ def changes(result: Any) -> dict[str, int]:
     return {name: count for name, count in result.changes.items() if name != "same"}
 
 
-def left(cloud: Cloud) -> list[Any]:
-    """Everything that there is in the account."""
+def account_resources(cloud: Cloud) -> list[Any]:
     return [
         *(item["Name"] for item in cloud.call("s3", "list_buckets")["Buckets"]),
         *(item["repositoryName"] for item in cloud.call("ecr", "describe_repositories")["repositories"]),
@@ -36,34 +35,34 @@ def left(cloud: Cloud) -> list[Any]:
     ]
 
 
-def test_resources_are_created_as_previewed_and_a_second_update_sends_no_writes(cloud: Cloud) -> None:
-    planned = cloud.preview(parts())
+def test_creates_as_previewed_and_is_idempotent(cloud: Cloud) -> None:
+    planned = cloud.preview(environment_program())
     assert cloud.requests == []
 
-    made = cloud.up(parts())
-    again = cloud.up(parts())
+    created = cloud.up(environment_program())
+    again = cloud.up(environment_program())
 
-    assert changes(planned) == changes(made) == {"create": made.changes["create"]}
+    assert changes(planned) == changes(created) == {"create": created.changes["create"]}
     assert changes(again) == {}
     assert cloud.writes == []
 
 
 def test_buckets_repositories_and_roles_are_as_declared(cloud: Cloud) -> None:
-    cloud.up(parts())
+    cloud.up(environment_program())
 
-    buckets_are_private_encrypted_and_versioned(cloud)
-    contexts_expire_in_the_service_and_code_does_not(cloud)
-    repositories_scan_and_let_go_as_declared(cloud)
-    roles_trust_the_provider_that_was_made_with_them(cloud)
+    assert_buckets_are_secure(cloud)
+    assert_only_contexts_expire(cloud)
+    assert_repository_settings(cloud)
+    assert_roles_trust_oidc_provider(cloud)
 
 
-def buckets_are_private_encrypted_and_versioned(cloud: Cloud) -> None:
+def assert_buckets_are_secure(cloud: Cloud) -> None:
     for bucket in (SOURCE, CONTEXT, STATE):
-        _is_private(cloud, bucket)
-        _keeps_well(cloud, bucket)
+        _assert_private(cloud, bucket)
+        _assert_encrypted_and_versioned(cloud, bucket)
 
 
-def _is_private(cloud: Cloud, bucket: str) -> None:
+def _assert_private(cloud: Cloud, bucket: str) -> None:
     block = cloud.call("s3", "get_public_access_block", Bucket=bucket)["PublicAccessBlockConfiguration"]
     assert set(block.values()) == {True}
     owner = cloud.call("s3", "get_bucket_ownership_controls", Bucket=bucket)["OwnershipControls"]["Rules"]
@@ -72,13 +71,13 @@ def _is_private(cloud: Cloud, bucket: str) -> None:
     assert [statement["Sid"] for statement in policy["Statement"]] == ["WithoutTls", "OldTls"]
 
 
-def _keeps_well(cloud: Cloud, bucket: str) -> None:
+def _assert_encrypted_and_versioned(cloud: Cloud, bucket: str) -> None:
     encryption = cloud.call("s3", "get_bucket_encryption", Bucket=bucket)["ServerSideEncryptionConfiguration"]
     assert encryption["Rules"][0]["ApplyServerSideEncryptionByDefault"] == {"SSEAlgorithm": "AES256"}
     assert cloud.call("s3", "get_bucket_versioning", Bucket=bucket)["Status"] == "Enabled"
 
 
-def contexts_expire_in_the_service_and_code_does_not(cloud: Cloud) -> None:
+def assert_only_contexts_expire(cloud: Cloud) -> None:
     expiring = {
         bucket: {
             rule["Filter"]["Prefix"]: rule["Expiration"]["Days"]
@@ -91,20 +90,20 @@ def contexts_expire_in_the_service_and_code_does_not(cloud: Cloud) -> None:
     assert not any("durable/".startswith(prefix) for prefix in naming.EXPIRING), "runs may wait for a year"
 
 
-def repositories_scan_and_let_go_as_declared(cloud: Cloud) -> None:
-    found = {
+def assert_repository_settings(cloud: Cloud) -> None:
+    repositories = {
         item["repositoryName"]: item for item in cloud.call("ecr", "describe_repositories")["repositories"]
     }
-    assert {name: item["imageTagMutability"] for name, item in found.items()} == {
+    assert {name: item["imageTagMutability"] for name, item in repositories.items()} == {
         FUNCTIONS: "IMMUTABLE",
         CACHE: "MUTABLE",
         SERVICE: "MUTABLE",
     }
-    assert all(item["imageScanningConfiguration"]["scanOnPush"] for item in found.values())
-    assert found[FUNCTIONS]["repositoryUri"] == f"{ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com/{FUNCTIONS}"
+    assert all(item["imageScanningConfiguration"]["scanOnPush"] for item in repositories.values())
+    assert repositories[FUNCTIONS]["repositoryUri"] == f"{ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com/{FUNCTIONS}"
 
 
-def roles_trust_the_provider_that_was_made_with_them(cloud: Cloud) -> None:
+def assert_roles_trust_oidc_provider(cloud: Cloud) -> None:
     (provider,) = cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
     for name in ROLES:
         role = cloud.call("iam", "get_role", RoleName=name)["Role"]
@@ -118,11 +117,11 @@ def roles_trust_the_provider_that_was_made_with_them(cloud: Cloud) -> None:
 
 
 def test_settings_change_in_place(cloud: Cloud) -> None:
-    cloud.up(parts())
+    cloud.up(environment_program())
 
     key = f"arn:aws:kms:{REGION}:{ACCOUNT}:key/1234abcd"
     changed = cloud.up(
-        parts(
+        environment_program(
             storageContextDays="3",
             registryRetentionDays="10",
             storageKmsKeyArn=key,
@@ -138,31 +137,31 @@ def test_settings_change_in_place(cloud: Cloud) -> None:
     assert key in str(policy)
 
 
-def test_a_renamed_repository_takes_the_place_of_the_old_one(cloud: Cloud) -> None:
-    cloud.up(parts())
+def test_renaming_repository_replaces_it(cloud: Cloud) -> None:
+    cloud.up(environment_program())
 
-    changed = cloud.up(parts(registryCacheRepository="layers"))
+    changed = cloud.up(environment_program(registryCacheRepository="layers"))
 
     assert changed.changes["replace"] == 2
-    assert "layers" in left(cloud)
-    assert CACHE not in left(cloud)
+    assert "layers" in account_resources(cloud)
+    assert CACHE not in account_resources(cloud)
 
 
 def test_a_protected_bucket_is_not_replaced(cloud: Cloud) -> None:
-    cloud.up(parts())
+    cloud.up(environment_program())
 
     with pytest.raises(EngineError, match="protect"):
-        cloud.up(parts(storageSourceBucket="elsewhere"))
+        cloud.up(environment_program(storageSourceBucket="elsewhere"))
 
-    assert SOURCE in left(cloud)
-    assert "elsewhere" not in left(cloud)
+    assert SOURCE in account_resources(cloud)
+    assert "elsewhere" not in account_resources(cloud)
 
 
-def open_a_bucket(cloud: Cloud) -> None:
+def delete_public_access_block(cloud: Cloud) -> None:
     cloud.call("s3", "delete_public_access_block", Bucket=SOURCE)
 
 
-def let_everybody_in(cloud: Cloud) -> None:
+def delete_bucket_policy(cloud: Cloud) -> None:
     cloud.call("s3", "delete_bucket_policy", Bucket=STATE)
 
 
@@ -171,89 +170,87 @@ def suspend_versions(cloud: Cloud) -> None:
     cloud.call("s3", "put_bucket_versioning", Bucket=SOURCE, VersioningConfiguration=suspended)
 
 
-def let_tags_move(cloud: Cloud) -> None:
+def make_tags_mutable(cloud: Cloud) -> None:
     cloud.call("ecr", "put_image_tag_mutability", repositoryName=FUNCTIONS, imageTagMutability="MUTABLE")
 
 
-def keep_all_images(cloud: Cloud) -> None:
+def delete_lifecycle_policy(cloud: Cloud) -> None:
     cloud.call("ecr", "delete_lifecycle_policy", repositoryName=FUNCTIONS)
 
 
-def widen_rights(cloud: Cloud) -> None:
+def widen_permissions(cloud: Cloud) -> None:
     anything = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}
     document = json.dumps(anything)
     cloud.call("iam", "put_role_policy", RoleName=ROLES[2], PolicyName="rights", PolicyDocument=document)
 
 
-def trust_everybody(cloud: Cloud) -> None:
+def widen_trust_policy(cloud: Cloud) -> None:
     anybody = {"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}
     document = json.dumps({"Version": "2012-10-17", "Statement": [anybody]})
     cloud.call("iam", "update_assume_role_policy", RoleName=ROLES[0], PolicyDocument=document)
 
 
-def test_drift_of_an_environment_is_found_by_a_refresh_and_repaired(cloud: Cloud) -> None:
+def test_drift_is_detected_and_repaired(cloud: Cloud) -> None:
     drifts = [
-        open_a_bucket,
-        let_everybody_in,
+        delete_public_access_block,
+        delete_bucket_policy,
         suspend_versions,
-        let_tags_move,
-        keep_all_images,
-        widen_rights,
-        trust_everybody,
+        make_tags_mutable,
+        delete_lifecycle_policy,
+        widen_permissions,
+        widen_trust_policy,
     ]
-    cloud.up(parts())
+    cloud.up(environment_program())
     for drift in drifts:
         drift(cloud)
 
-    found = changes(cloud.refresh())
-    repaired = changes(cloud.up(parts()))
-    settled = changes(cloud.up(parts()))
+    detected = changes(cloud.refresh())
+    repaired = changes(cloud.up(environment_program()))
+    settled = changes(cloud.up(environment_program()))
 
-    # Three are gone; four are other than they were.
-    assert found == {"delete": 3, "update": 4}
+    # Three resources were deleted and four were modified.
+    assert detected == {"delete": 3, "update": 4}
     assert repaired == {"create": 3, "update": 4}
     assert settled == {}
 
 
-def test_a_protected_environment_is_destroyed_once_that_is_said(cloud: Cloud) -> None:
-    cloud.up(parts())
+def test_destroy_requires_disabling_protection(cloud: Cloud) -> None:
+    cloud.up(environment_program())
     with pytest.raises(EngineError, match="protect"):
         cloud.destroy()
-    assert {SOURCE, STATE} <= set(left(cloud))
+    assert {SOURCE, STATE} <= set(account_resources(cloud))
 
-    cloud.up(parts(storageProtect="false"))
+    cloud.up(environment_program(storageProtect="false"))
     cloud.destroy()
 
-    assert left(cloud) == []
+    assert account_resources(cloud) == []
 
 
 @pytest.mark.parametrize(("environment", "emptied"), [("dev", True), ("prd", False)])
-def test_objects_are_deleted_with_their_bucket_in_dev_only(
-    cloud: Cloud, environment: str, emptied: bool
-) -> None:
+def test_destroy_empties_buckets_only_in_dev(cloud: Cloud, environment: str, emptied: bool) -> None:
     bucket = naming.context_bucket(environment)
-    cloud.up(parts(environment, storageProtect="false"))
-    # The emulated AWS takes every request for one without TLS, which the policy refuses.
+    cloud.up(environment_program(environment, storageProtect="false"))
+    # The emulated AWS treats every request as non-TLS, which the policy denies.
     cloud.call("s3", "delete_bucket_policy", Bucket=bucket)
     cloud.call("s3", "put_object", Bucket=bucket, Key="build-context/p/t/h/context.tar.gz", Body=b"x")
 
     if emptied:
         cloud.destroy()
-        assert left(cloud) == []
+        assert account_resources(cloud) == []
         return
     with pytest.raises(EngineError, match="forceDestroy"):
         cloud.destroy()
-    assert bucket in left(cloud)
+    assert bucket in account_resources(cloud)
 
 
-def test_base_images_are_fetched_by_way_of_ecr(cloud: Cloud) -> None:
-    cloud.up(parts(registryUpstream="public.ecr.aws"))
+def test_creates_and_removes_pull_through_cache(cloud: Cloud) -> None:
+    cloud.up(environment_program(registryUpstream="public.ecr.aws"))
 
     rules = cloud.call(
         "ecr", "describe_pull_through_cache_rules", ecrRepositoryPrefixes=["knative-lambda-base-prd"]
     )
     assert [rule["upstreamRegistryUrl"] for rule in rules["pullThroughCacheRules"]] == ["public.ecr.aws"]
-    cloud.up(parts())
+    cloud.up(environment_program())
     with pytest.raises(ClientError, match="PullThroughCacheRuleNotFound"):
         cloud.call(
             "ecr", "describe_pull_through_cache_rules", ecrRepositoryPrefixes=["knative-lambda-base-prd"]
@@ -261,8 +258,8 @@ def test_base_images_are_fetched_by_way_of_ecr(cloud: Cloud) -> None:
 
 
 def test_another_account_is_not_touched(cloud: Cloud) -> None:
-    """What the stack files set: credentials of a neighbouring account change nothing there."""
+    """The stack files set `allowedAccountIds`, so another account's credentials change nothing."""
     with pytest.raises(EngineError, match="allowedAccountIds"):
-        cloud.up(parts(), aws_allowedAccountIds='["210987654321"]')
+        cloud.up(environment_program(), aws_allowedAccountIds='["210987654321"]')
 
-    assert left(cloud) == []
+    assert account_resources(cloud) == []

@@ -1,4 +1,4 @@
-"""What an environment's roles open and what not, by the emulated AWS's own authorizer of S3."""
+"""Checks the S3 permissions of an environment's roles with moto's authorizer."""
 
 import io
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from automation.settings import AutomationSettings
 from components import naming
 from components.settings.storage import StorageSettings
 from engine.tests.aws.cloud import REGION, Cloud
-from engine.tests.aws.environments import parts
+from engine.tests.aws.environments import environment_program
 from state_storage.backend import open_backend
 
 pytestmark = pytest.mark.long
@@ -30,27 +30,30 @@ CODE_KEY, STATE_KEY = "global/parser/p1/parser.py", "state.json"
 CONTEXT_KEY = "build-context/p1/t1/h/context.tar.gz"
 SERVICE, BUILD = "knative-lambda-builder-prd", "knative-lambda-kaniko-prd"
 
-As = Callable[[str], dict[str, str]]
+CredentialsLookup = Callable[[str], dict[str, str]]
 
 
 @pytest.fixture
-def as_role(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> As:
-    """The environment with a file in each bucket, where only rights count; gives a role's credentials."""
-    cloud.up(parts())
+def as_role(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> CredentialsLookup:
+    """Deploys the environment, enables authorization and returns a lookup of role credentials.
+
+    Each bucket contains one file.
+    """
+    cloud.up(environment_program())
     for bucket, key in ((CODE, CODE_KEY), (CONTEXTS, CONTEXT_KEY), (STATES, STATE_KEY)):
-        # The emulated AWS looks at no conditions: it would refuse everything for want of TLS.
+        # The emulated AWS ignores conditions, so the TLS policy would deny everything.
         cloud.call("s3", "delete_bucket_policy", Bucket=bucket)
         cloud.call("s3", "put_object", Bucket=bucket, Key=key, Body=b"x")
-    given = {name: _credentials(cloud, name) for name in (SERVICE, BUILD)}
+    credentials = {name: _credentials(cloud, name) for name in (SERVICE, BUILD)}
     monkeypatch.setattr(ActionAuthenticatorMixin, "request_count", 0)
     monkeypatch.setattr(moto.settings, "INITIAL_NO_AUTH_ACTION_COUNT", 0)
-    return given.__getitem__
+    return credentials.__getitem__
 
 
 def _credentials(cloud: Cloud, role: str) -> dict[str, str]:
-    """What a pod of the role's account gets for its token, by the names that AWS's tools look for."""
+    """Returns the credentials that a pod with this role gets, as environment variables."""
     arn = cloud.call("iam", "get_role", RoleName=role)["Role"]["Arn"]
-    answer = cloud.call(
+    credentials = cloud.call(
         "sts",
         "assume_role_with_web_identity",
         RoleArn=arn,
@@ -58,9 +61,9 @@ def _credentials(cloud: Cloud, role: str) -> dict[str, str]:
         WebIdentityToken="token",
     )["Credentials"]
     return {
-        "AWS_ACCESS_KEY_ID": answer["AccessKeyId"],
-        "AWS_SECRET_ACCESS_KEY": answer["SecretAccessKey"],
-        "AWS_SESSION_TOKEN": answer["SessionToken"],
+        "AWS_ACCESS_KEY_ID": credentials["AccessKeyId"],
+        "AWS_SECRET_ACCESS_KEY": credentials["SecretAccessKey"],
+        "AWS_SESSION_TOKEN": credentials["SessionToken"],
     }
 
 
@@ -71,15 +74,15 @@ def _allowed(cloud: Cloud, credentials: dict[str, str], operation: str, bucket: 
         endpoint_url=cloud.address,
         **{name.lower(): value for name, value in credentials.items()},
     )
-    given = {"Bucket": bucket, **({"Key": key} if key else {})}
+    parameters = {"Bucket": bucket, **({"Key": key} if key else {})}
     try:
-        getattr(client, operation)(**given)
+        getattr(client, operation)(**parameters)
     except ClientError as error:
         return error.response["Error"]["Code"] != "AccessDenied"
     return True
 
 
-RIGHTS = [
+PERMISSIONS = [
     *((SERVICE, "list_objects_v2", bucket, "", True) for bucket in (CODE, CONTEXTS, STATES)),
     (SERVICE, "get_object", CODE, CODE_KEY, True),
     (SERVICE, "put_object", CODE, CODE_KEY, False),
@@ -102,18 +105,18 @@ RIGHTS = [
 ]
 
 
-def test_each_role_may_do_its_work_in_the_buckets_and_nothing_else(cloud: Cloud, as_role: As) -> None:
+def test_roles_have_least_privilege_on_buckets(cloud: Cloud, as_role: CredentialsLookup) -> None:
     wrong = [
         (role, operation, bucket, key)
-        for role, operation, bucket, key, allowed in RIGHTS
+        for role, operation, bucket, key, allowed in PERMISSIONS
         if _allowed(cloud, as_role(role), operation, bucket, key) is not allowed
     ]
 
     assert wrong == []
 
 
-def test_the_services_own_storage_and_states_need_no_more_than_its_role(
-    cloud: Cloud, as_role: As, monkeypatch: pytest.MonkeyPatch
+def test_control_plane_role_suffices_for_storage(
+    cloud: Cloud, as_role: CredentialsLookup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, value in as_role(SERVICE).items():
         monkeypatch.setenv(name, value)
@@ -124,8 +127,8 @@ def test_the_services_own_storage_and_states_need_no_more_than_its_role(
         monitor_image="monitor",
         storage=StorageSettings(region=REGION, endpoint=cloud.address),
     )
-    # Left out is what the emulated AWS asks other rights for than AWS: `check` (one named HeadBucket) and
-    # `remove_context` (deletion of the bucket's own ARN).
+    # Omits calls for which moto requires different permissions than AWS: `check` (HeadBucket) and
+    # `remove_context` (deletion on the bucket's ARN).
     store = S3Store(settings)
     states = open_backend(f"s3://{STATES}?region={REGION}&endpoint={cloud.address}&s3ForcePathStyle=true")
 

@@ -1,4 +1,4 @@
-"""Policies are compared by what they mean."""
+"""Semantic comparison of policies."""
 
 import json
 import random
@@ -45,9 +45,7 @@ def as_iam_returns_it(policy: dict[str, Any], randomness: random.Random) -> dict
 
 @settings(deadline=None)
 @given(policy=policies, randomness=st.randoms(use_true_random=False))
-def test_a_policy_is_the_same_however_iam_writes_it(
-    policy: dict[str, Any], randomness: random.Random
-) -> None:
+def test_equivalent_policies_are_equal(policy: dict[str, Any], randomness: random.Random) -> None:
     other = as_iam_returns_it(policy, randomness)
 
     assert policy_comparison.policy(json.dumps(policy)) == policy_comparison.policy(json.dumps(other))
@@ -55,14 +53,14 @@ def test_a_policy_is_the_same_however_iam_writes_it(
 
 @settings(deadline=None)
 @given(policy=policies)
-def test_a_policy_that_allows_something_else_is_another(policy: dict[str, Any]) -> None:
+def test_policies_with_different_actions_differ(policy: dict[str, Any]) -> None:
     other = json.loads(json.dumps(policy))
     other["Statement"][0]["Action"] = ["s3:DeleteObject"]
 
     assert policy_comparison.policy(json.dumps(policy)) != policy_comparison.policy(json.dumps(other))
 
 
-def test_lifecycle_policies_of_images_are_compared_by_rule_and_tag_order() -> None:
+def test_lifecycle_comparison_ignores_tag_order() -> None:
     def policy(*prefixes: str, priority: int = 1) -> str:
         selection = {"tagStatus": "tagged", "tagPrefixList": prefixes, "countType": "x", "countNumber": 1}
         return json.dumps({"rules": [{"rulePriority": priority, "selection": selection}]})

@@ -8,7 +8,7 @@ from engine.aws.policy_document import policy_document
 from engine.provider import ProviderError
 
 
-def test_a_policy_document_is_written_as_terraform_writes_it() -> None:
+def test_document_matches_terraform_output() -> None:
     result = policy_document(
         {
             "statements": [
@@ -39,15 +39,15 @@ def test_a_policy_document_is_written_as_terraform_writes_it() -> None:
     assert result["minifiedJson"] == json.dumps(json.loads(result["json"]), separators=(",", ":"))
 
 
-def test_overrides_take_the_place_of_statements_with_their_sid_and_sources_must_not() -> None:
+def test_statements_merge_by_sid() -> None:
     def text(effect: str) -> str:
         return json.dumps({"Statement": [{"Sid": "a", "Effect": effect}]})
 
-    own = {"statements": [{"sid": "a", "actions": ["s3:*"], "resources": ["*"]}]}
-    overridden = policy_document({**own, "overridePolicyDocuments": [text("Deny")]})
+    arguments = {"statements": [{"sid": "a", "actions": ["s3:*"], "resources": ["*"]}]}
+    overridden = policy_document({**arguments, "overridePolicyDocuments": [text("Deny")]})
 
     assert json.loads(overridden["json"])["Statement"] == [{"Sid": "a", "Effect": "Deny"}]
-    assert json.loads(policy_document({**own, "sourcePolicyDocuments": [text("Deny")]})["json"])[
+    assert json.loads(policy_document({**arguments, "sourcePolicyDocuments": [text("Deny")]})["json"])[
         "Statement"
     ] == [{"Sid": "a", "Effect": "Allow", "Action": "s3:*", "Resource": "*"}]
     with pytest.raises(ProviderError, match="two statements have the Sid 'a'"):

@@ -1,4 +1,4 @@
-"""What holds for all resources: interrupted and incomplete changes, accounts, regions, secrets."""
+"""Behaviour common to all resources: interrupted changes, accounts, regions and secrets."""
 
 import json
 from typing import Any
@@ -10,15 +10,15 @@ from botocore.exceptions import ReadTimeoutError
 from engine import UpdateFailed
 from engine.aws.provider import CREATION_TAG
 from engine.tests.aws.catalogue import READ, TRUST
-from engine.tests.aws.cloud import STACK, Cloud, Resource, bucket, refuse_times
-from engine.tests.aws.stubs import refusal
+from engine.tests.aws.cloud import STACK, Cloud, Resource, bucket, reject_requests
+from engine.tests.aws.stubs import client_error
 
 PASSWORD = "correct horse battery"
 
 
-def test_an_error_that_quotes_a_secret_is_masked(cloud: Cloud) -> None:
+def test_secret_in_error_is_masked(cloud: Cloud) -> None:
     def quote(parameters: dict[str, str]) -> None:
-        raise refusal("ValidationException", message=f"value {parameters['SecretString']} is too short")
+        raise client_error("ValidationException", message=f"value {parameters['SecretString']} is too short")
 
     def program() -> None:
         props = {"secretId": "x", "secretString": pulumi.Output.secret(PASSWORD)}
@@ -32,16 +32,16 @@ def test_an_error_that_quotes_a_secret_is_masked(cloud: Cloud) -> None:
     assert PASSWORD not in str(failure.value)
 
 
-def test_credentials_of_the_provider_are_secrets_in_the_state(cloud: Cloud) -> None:
+def test_provider_credentials_are_encrypted_in_state(cloud: Cloud) -> None:
     cloud.up(lambda: Resource("aws:iam/user:User", "it", {}))
 
     assert "secret-of-the-tests" not in json.dumps(cloud.engine.export(STACK))
 
 
 @pytest.mark.long
-def test_incomplete_resources_are_recorded_and_completed_by_the_next_update(cloud: Cloud) -> None:
+def test_next_update_completes_partial_create(cloud: Cloud) -> None:
     program = bucket(tags={"team": "lambda"})
-    refuse_times(cloud, "put_bucket_tagging", 1, "AccessDenied")
+    reject_requests(cloud, "put_bucket_tagging", 1, "AccessDenied")
 
     with pytest.raises(UpdateFailed, match="put_bucket_tagging"):
         cloud.up(program)
@@ -57,13 +57,13 @@ def test_incomplete_resources_are_recorded_and_completed_by_the_next_update(clou
 
 
 @pytest.mark.long
-def test_an_update_that_fails_half_way_goes_on_where_it_stopped(cloud: Cloud) -> None:
+def test_failed_update_resumes(cloud: Cloud) -> None:
     def program(**props: Any) -> Any:
         return lambda: Resource("aws:iam/role:Role", "it", {"assumeRolePolicy": TRUST, "name": "it", **props})
 
     changed = {"assumeRolePolicy": TRUST.replace("ec2", "lambda"), "maxSessionDuration": 7200}
     cloud.up(program())
-    refuse_times(cloud, "update_role", 1, "ServiceFailure")
+    reject_requests(cloud, "update_role", 1, "ServiceFailure")
 
     with pytest.raises(UpdateFailed, match="iam:update_role failed with ServiceFailure"):
         cloud.up(program(**changed))
@@ -74,13 +74,13 @@ def test_an_update_that_fails_half_way_goes_on_where_it_stopped(cloud: Cloud) ->
 
 
 @pytest.mark.long
-def test_an_interrupted_create_with_a_generated_name_is_adopted(cloud: Cloud) -> None:
-    def lose_answer(parameters: dict[str, Any]) -> None:
+def test_interrupted_create_is_adopted_by_generated_name(cloud: Cloud) -> None:
+    def lose_response(parameters: dict[str, Any]) -> None:
         cloud.faults.clear()
         cloud.call("s3", "create_bucket", **parameters)
         raise ReadTimeoutError(endpoint_url="http://s3")
 
-    cloud.faults["create_bucket"] = lose_answer
+    cloud.faults["create_bucket"] = lose_response
     with pytest.raises(UpdateFailed, match="no valid response"):
         cloud.up(bucket())
     lost = cloud.call("s3", "list_buckets")["Buckets"][0]["Name"]
@@ -110,7 +110,7 @@ def interrupt_create_role(cloud: Cloud, program: Any, *, takes_effect: bool) -> 
 
 
 @pytest.mark.long
-def test_an_interrupted_create_with_a_given_name_is_adopted_by_its_tag(cloud: Cloud) -> None:
+def test_interrupted_create_is_adopted_by_tag(cloud: Cloud) -> None:
     program = named_role({"team": "a"})
     interrupt_create_role(cloud, program, takes_effect=True)
 
@@ -126,7 +126,7 @@ def test_an_interrupted_create_with_a_given_name_is_adopted_by_its_tag(cloud: Cl
     ("declared", "existing"),
     [({}, {}), ({"team": "a"}, {"team": "a"}), ({"team": "a"}, {"team": "a", CREATION_TAG: "another"})],
 )
-def test_an_equal_resource_of_another_owner_survives_an_interrupted_create(
+def test_interrupted_create_does_not_adopt_unowned_resource(
     cloud: Cloud, declared: dict[str, str], existing: dict[str, str]
 ) -> None:
     tags = [{"Key": key, "Value": value} for key, value in existing.items()]
@@ -141,7 +141,7 @@ def test_an_equal_resource_of_another_owner_survives_an_interrupted_create(
 
 
 @pytest.mark.long
-def test_credentials_of_another_account_are_refused_before_anything_is_changed(cloud: Cloud) -> None:
+def test_rejects_wrong_account_before_writing(cloud: Cloud) -> None:
     with pytest.raises(UpdateFailed, match=r"AWS account 123456789012.*excludes"):
         cloud.up(bucket(), aws_allowedAccountIds='["999999999999"]')
 
@@ -150,7 +150,7 @@ def test_credentials_of_another_account_are_refused_before_anything_is_changed(c
 
 
 @pytest.mark.long
-def test_a_region_that_changes_replaces_regional_resources_only(cloud: Cloud) -> None:
+def test_region_change_replaces_only_regional_resources(cloud: Cloud) -> None:
     def program() -> None:
         Resource("aws:iam/role:Role", "role", {"assumeRolePolicy": TRUST})
         Resource("aws:sqs/queue:Queue", "it", {})
@@ -165,12 +165,14 @@ def test_a_region_that_changes_replaces_regional_resources_only(cloud: Cloud) ->
 
 
 @pytest.mark.long
-def test_a_run_that_was_stopped_half_way_leaves_a_stack_that_can_be_destroyed(cloud: Cloud) -> None:
+def test_partially_created_stack_can_be_destroyed(cloud: Cloud) -> None:
     def program() -> None:
         source = Resource("aws:s3/bucket:Bucket", "source", {})
         Resource("aws:s3/bucketPolicy:BucketPolicy", "it", {"bucket": source.id, "policy": READ})
 
-    refuse_times(cloud, "put_bucket_policy", 1, "MalformedPolicy", "Action does not apply to any resource(s)")
+    reject_requests(
+        cloud, "put_bucket_policy", 1, "MalformedPolicy", "Action does not apply to any resource(s)"
+    )
     with pytest.raises(UpdateFailed, match="MalformedPolicy"):
         cloud.up(program)
 

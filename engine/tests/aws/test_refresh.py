@@ -17,7 +17,7 @@ LIFECYCLE = TYPES["aws:s3/bucketLifecycleConfiguration:BucketLifecycleConfigurat
 
 @settings(deadline=None)
 @given(found=st.lists(rules, min_size=1, max_size=3))
-def test_a_refresh_keeps_what_means_the_same_and_an_import_says_all_that_matters(
+def test_refresh_and_import_produce_equivalent_inputs(
     found: list[dict[str, Any]],
 ) -> None:
     inputs = {"bucket": "b", "rules": Secret(found), "__defaults": []}
@@ -27,8 +27,8 @@ def test_a_refresh_keeps_what_means_the_same_and_an_import_says_all_that_matters
     assert not compare(LIFECYCLE, outputs, imported_inputs(LIFECYCLE, outputs)).changes
 
 
-def test_refreshed_inputs_have_the_changes_and_keep_secrets_secret() -> None:
+def test_refresh_updates_inputs_and_preserves_secrets() -> None:
     inputs = {"name": "a", "description": Secret("old"), "tags": {"a": "1"}}
-    found = refreshed_inputs(ROLE, inputs, {"name": "a", "description": "new", "tags": {}})
+    refreshed = refreshed_inputs(ROLE, inputs, {"name": "a", "description": "new", "tags": {}})
 
-    assert found == {"name": "a", "description": Secret("new"), "tags": {}}
+    assert refreshed == {"name": "a", "description": Secret("new"), "tags": {}}

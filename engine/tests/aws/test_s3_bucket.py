@@ -1,4 +1,4 @@
-"""Buckets: what is never deleted or taken over by accident."""
+"""Buckets are never deleted or adopted by accident."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from engine.tests.aws.cloud import Cloud, bucket
 pytestmark = pytest.mark.long
 
 
-def test_a_bucket_that_is_not_empty_stays_and_the_error_says_what_to_do(cloud: Cloud) -> None:
+def test_deleting_nonempty_bucket_fails_with_hint(cloud: Cloud) -> None:
     cloud.up(bucket(bucket="full"))
     cloud.call("s3", "put_object", Bucket="full", Key="a", Body=b"1")
 
@@ -18,7 +18,7 @@ def test_a_bucket_that_is_not_empty_stays_and_the_error_says_what_to_do(cloud: C
     assert cloud.call("s3", "get_object", Bucket="full", Key="a")["Body"].read() == b"1"
 
 
-def test_a_bucket_with_force_destroy_goes_with_all_versions(cloud: Cloud) -> None:
+def test_force_destroy_deletes_all_versions(cloud: Cloud) -> None:
     cloud.up(bucket(bucket="full", forceDestroy=True))
     cloud.call("s3", "put_bucket_versioning", Bucket="full", VersioningConfiguration={"Status": "Enabled"})
     for key in ("a", "a", "a2", "b"):
@@ -30,7 +30,7 @@ def test_a_bucket_with_force_destroy_goes_with_all_versions(cloud: Cloud) -> Non
     assert cloud.call("s3", "list_buckets")["Buckets"] == []
 
 
-def test_a_bucket_that_exists_already_is_not_taken_over(cloud: Cloud) -> None:
+def test_existing_bucket_is_not_adopted(cloud: Cloud) -> None:
     cloud.call(
         "s3", "create_bucket", Bucket="mine", CreateBucketConfiguration={"LocationConstraint": "eu-west-1"}
     )

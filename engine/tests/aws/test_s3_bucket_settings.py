@@ -10,7 +10,7 @@ from engine.tests.aws.cloud import Cloud, Resource
 pytestmark = pytest.mark.long
 
 
-def test_versioning_cannot_be_disabled_and_a_preview_says_so(cloud: Cloud) -> None:
+def test_preview_rejects_disabling_versioning(cloud: Cloud) -> None:
     def program(status: str) -> Any:
         def run() -> None:
             source = Resource("aws:s3/bucket:Bucket", "source", {})

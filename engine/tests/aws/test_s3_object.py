@@ -8,7 +8,7 @@ from engine.tests.aws.cloud import Cloud, Resource
 pytestmark = pytest.mark.long
 
 
-def test_the_second_delete_of_one_version_of_an_object_leaves_its_namesakes_alone(cloud: Cloud) -> None:
+def test_delete_removes_versions_of_exact_key_only(cloud: Cloud) -> None:
     def program() -> None:
         source = Resource("aws:s3/bucket:Bucket", "source", {"bucket": "source", "forceDestroy": True})
         versioning = Resource(

@@ -1,4 +1,4 @@
-"""Secrets Manager: values that others have changed."""
+"""Secrets Manager values in the stack state."""
 
 import json
 
@@ -9,7 +9,7 @@ from engine.tests.aws.cloud import STACK, Cloud, Resource
 PASSWORD = "correct horse battery"
 
 
-def test_a_secret_value_that_others_changed_stays_a_secret_when_it_is_read(cloud: Cloud) -> None:
+def test_secret_value_stays_encrypted_after_refresh(cloud: Cloud) -> None:
     def program() -> None:
         secret = Resource("aws:secretsmanager/secret:Secret", "broker", {"name": "broker"})
         Resource(

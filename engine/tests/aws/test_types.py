@@ -1,4 +1,4 @@
-"""What holds for every resource type, through the engine and its state."""
+"""Lifecycle tests that run for every AWS resource type."""
 
 from typing import Any
 
@@ -27,7 +27,7 @@ drifting = pytest.mark.parametrize(
 
 
 def outputs(cloud: Cloud) -> dict[str, Any]:
-    """The outputs of the case's resource as its provider left them, and its id."""
+    """Returns the recorded outputs and ID of the case's resource."""
     state = cloud.state("it")
     return {**state["outputs"], "id": state["id"]}
 
@@ -39,9 +39,7 @@ def test_every_type_is_exercised() -> None:
 
 
 @every_type
-def test_a_resource_is_made_as_previewed_and_then_neither_update_nor_refresh_finds_anything_to_do(
-    case: Case, cloud: Cloud
-) -> None:
+def test_create_matches_preview_and_is_idempotent(case: Case, cloud: Cloud) -> None:
     preview = cloud.preview(case.program())
     assert cloud.requests == []
 
@@ -61,7 +59,7 @@ def test_a_resource_is_made_as_previewed_and_then_neither_update_nor_refresh_fin
 
 
 @editable
-def test_a_change_is_made_in_place_and_stays(case: Case, cloud: Cloud) -> None:
+def test_updates_in_place(case: Case, cloud: Cloud) -> None:
     cloud.up(case.program())
     before = cloud.state("it")
 
@@ -76,7 +74,7 @@ def test_a_change_is_made_in_place_and_stays(case: Case, cloud: Cloud) -> None:
 
 
 @replaceable
-def test_a_change_that_cannot_be_made_in_place_replaces_the_resource(case: Case, cloud: Cloud) -> None:
+def test_immutable_change_replaces_resource(case: Case, cloud: Cloud) -> None:
     cloud.up(case.program())
     before = cloud.state("it")
 
@@ -90,7 +88,7 @@ def test_a_change_that_cannot_be_made_in_place_replaces_the_resource(case: Case,
 
 
 @drifting
-def test_drift_is_recorded_by_a_refresh_and_repaired_by_the_next_update(case: Case, cloud: Cloud) -> None:
+def test_drift_is_detected_and_repaired(case: Case, cloud: Cloud) -> None:
     cloud.up(case.program())
     before = outputs(cloud)
     case.drift(cloud, before)
@@ -105,33 +103,31 @@ def test_drift_is_recorded_by_a_refresh_and_repaired_by_the_next_update(case: Ca
 
 
 @every_type
-def test_an_import_changes_nothing_but_what_the_service_does_not_report_and_the_end_may_come_twice(
-    case: Case, cloud: Cloud
-) -> None:
+def test_import_matches_inputs_and_delete_is_idempotent(case: Case, cloud: Cloud) -> None:
     cloud.up(case.program())
     state = cloud.state("it")
-    provider = configured(cloud)
+    provider = configured_provider(cloud)
 
-    found = provider.read(urn=state["urn"], id=state["id"], inputs={}, outputs={})
+    imported = provider.read(urn=state["urn"], id=state["id"], inputs={}, outputs={})
 
     expected = {name: value for name, value in state["inputs"].items() if name not in case.absent}
     checked = provider.check(
-        urn=state["urn"], olds={}, news={**found.inputs, **case.absent}, random_seed=bytes(32)
+        urn=state["urn"], olds={}, news={**imported.inputs, **case.absent}, random_seed=bytes(32)
     )
     assert not checked.failures
-    assert found.id == state["id"]
+    assert imported.id == state["id"]
     diff = provider.diff(
         urn=state["urn"],
         id=state["id"],
-        old_inputs=found.inputs,
-        old_outputs=found.outputs,
+        old_inputs=imported.inputs,
+        old_outputs=imported.outputs,
         news=checked.inputs,
     )
     assert set(diff.diffs) == case.absent.keys()
     assert not diff.replaces
     assert expected.keys() - {"__defaults"} <= checked.inputs.keys()
 
-    # What others have deleted is no error.
+    # Deleting a missing resource is not an error.
     for _ in range(2):
         provider.delete(
             urn=state["urn"], id=state["id"], old_inputs=state["inputs"], old_outputs=state["outputs"]
@@ -140,7 +136,7 @@ def test_an_import_changes_nothing_but_what_the_service_does_not_report_and_the_
     assert cloud.engine.resources(STACK) == []
 
 
-def configured(cloud: Cloud) -> Any:
+def configured_provider(cloud: Cloud) -> Any:
     """A provider as the engine configures it for the stack."""
     provider = cloud.providers()
     provider.configure({key.removeprefix("aws:"): value for key, value in cloud.config.items()})
@@ -161,7 +157,7 @@ def test_outputs_reach_the_program(cloud: Cloud) -> None:
     assert result.outputs["arn"] == f"arn:aws:s3:::{name}"
 
 
-def test_an_unsupported_type_is_refused_by_name_before_anything_is_called(cloud: Cloud) -> None:
+def test_rejects_unsupported_type_without_requests(cloud: Cloud) -> None:
     def program() -> None:
         Resource("aws:ec2/instance:Instance", "it", {})
 

@@ -1,4 +1,4 @@
-"""What the command line's tests start from: a project in a folder, a file backend, the package `fake`."""
+"""Fixtures for CLI tests: a project folder, a file backend and the `fake` provider."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,7 +9,7 @@ from engine.cli import main
 from engine.tests.fake import World
 
 SALT = "v1:4qBcPOcnZrw=:v1:Au7RLoevfjuE0ACr:YoOe1PndTZ/moULbMYI81gSJOG0r5Q=="
-"""A salt record that Pulumi's CLI wrote, for the passphrase `pw`: one derivation serves all tests."""
+"""A salt record from Pulumi's CLI for the passphrase `pw`. All tests share one key derivation."""
 
 PROGRAM = """
 import pulumi
@@ -25,8 +25,8 @@ pulumi.export("password", pulumi.Output.secret("hunter2"))
 
 
 @dataclass
-class Ended:
-    """How a command ended."""
+class CommandResult:
+    """The exit code and output of a command."""
 
     code: int
     out: str
@@ -34,26 +34,26 @@ class Ended:
 
 
 @dataclass
-class Shop:
-    """A project on disk, and a way to run commands in it."""
+class SampleProject:
+    """A project on disk in which tests run commands."""
 
     folder: Path
     env: dict[str, str]
     world: World
     capture: pytest.CaptureFixture[str]
 
-    def run(self, *argv: str, **env: str) -> Ended:
-        """Run a command in the project's folder; `env` comes on top of the project's."""
+    def run(self, *argv: str, **env: str) -> CommandResult:
+        """Runs a command in the project folder. `env` overrides the project's environment."""
         arguments = [*argv, "--cwd", str(self.folder)]
         code = main(arguments, env={**self.env, **env}, providers={"fake": self.world.provider})
         out, err = self.capture.readouterr()
-        return Ended(code, out, err)
+        return CommandResult(code, out, err)
 
     def ok(self, *argv: str, **env: str) -> str:
         """Run a command that has to succeed, and return what it printed."""
-        ended = self.run(*argv, **env)
-        assert ended.code == 0, ended.err + ended.out
-        return ended.out
+        result = self.run(*argv, **env)
+        assert result.code == 0, result.err + result.out
+        return result.out
 
     def write(self, name: str, text: str) -> Path:
         path = self.folder / name
@@ -67,9 +67,9 @@ class Shop:
 
 
 @pytest.fixture
-def shop(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Shop:
-    """A project `shop` without stacks, its program PROGRAM."""
-    made = Shop(
+def shop(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> SampleProject:
+    """A project named `shop` that has the program PROGRAM and no stacks."""
+    project = SampleProject(
         tmp_path / "project",
         {
             "PULUMI_HOME": str(tmp_path / "home"),
@@ -79,13 +79,13 @@ def shop(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Shop:
         World(),
         capsys,
     )
-    made.write("Pulumi.yaml", "name: shop\nruntime: python\n")
-    made.write("__main__.py", PROGRAM)
-    return made
+    project.write("Pulumi.yaml", "name: shop\nruntime: python\n")
+    project.write("__main__.py", PROGRAM)
+    return project
 
 
 @pytest.fixture
-def dev(shop: Shop) -> Shop:
+def dev(shop: SampleProject) -> SampleProject:
     """The project with an empty stack `dev`, selected."""
     shop.write("Pulumi.dev.yaml", f"encryptionsalt: {SALT}\n")
     shop.ok("stack", "init", "dev")
@@ -93,8 +93,8 @@ def dev(shop: Shop) -> Shop:
 
 
 @pytest.fixture
-def deployed(dev: Shop) -> Shop:
-    """The stack `dev`, with what the program says."""
+def deployed(dev: SampleProject) -> SampleProject:
+    """The project with the stack `dev` deployed."""
     dev.ok("up", "--yes", "--skip-preview")
     return dev
 
@@ -117,6 +117,6 @@ config:
 
 
 @pytest.fixture
-def pulumis(dev: Shop) -> Shop:
+def pulumis(dev: SampleProject) -> SampleProject:
     dev.write("Pulumi.dev.yaml", WRITTEN_BY_PULUMI)
     return dev

@@ -15,10 +15,10 @@ from tests import salts
 
 
 def world(env: Mapping[str, str]) -> World:
-    made = World()
+    fake_world = World()
     if "HANG" in env:
-        made.faults["create", env["HANG"]] = _hang
-    return made
+        fake_world.faults["create", env["HANG"]] = _hang
+    return fake_world
 
 
 def _hang(_: str, __: Properties) -> None:

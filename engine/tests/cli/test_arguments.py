@@ -11,10 +11,10 @@ import pytest
 from engine.cli import arguments, flags
 from engine.cli.arguments import Parser
 from engine.cli.main import COMMANDS
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 TEXT = (Path(__file__).parents[3] / "docs" / "reference" / "engine-cli.md").read_text()
-THERE = TEXT.partition("\n## Unsupported features\n")[0]
+SUPPORTED_TEXT = TEXT.partition("\n## Unsupported features\n")[0]
 OTHER_PROGRAMS = {"--force-conflicts"}
 
 
@@ -31,52 +31,52 @@ PARSERS = tuple(commands(arguments.parser("engine")))
 FLAGS = {word for _, parser in PARSERS for action in parser._actions for word in action.option_strings}
 
 
-def shown() -> list[str]:
+def documented_commands() -> list[str]:
     """Return the command lines of the page, without the program's name."""
-    examples = re.findall(r"^\$ python -m engine (.+)$", THERE, re.MULTILINE)
-    spans = [span.removeprefix("python -m engine ") for span in re.findall(r"`([^`\n]+)`", THERE)]
+    examples = re.findall(r"^\$ python -m engine (.+)$", SUPPORTED_TEXT, re.MULTILINE)
+    spans = [span.removeprefix("python -m engine ") for span in re.findall(r"`([^`\n]+)`", SUPPORTED_TEXT)]
     names = {name for name, _ in PARSERS}
     return examples + [span for span in spans if " " in span and span.split()[0] in names]
 
 
-@pytest.mark.parametrize("line", shown())
-def test_every_command_line_of_the_page_is_understood(line: str) -> None:
+@pytest.mark.parametrize("line", documented_commands())
+def test_documented_commands_parse(line: str) -> None:
     assert arguments.parser("engine").parse_args(shlex.split(line)).command in COMMANDS
 
 
-def test_every_flag_of_the_page_is_there() -> None:
-    named = {span.split()[0] for span in re.findall(r"`(--[^`\n]+)`", THERE)}
+def test_documented_flags_exist() -> None:
+    documented = {span.split()[0] for span in re.findall(r"`(--[^`\n]+)`", SUPPORTED_TEXT)}
 
-    assert len(named) >= 8
-    assert named - OTHER_PROGRAMS <= FLAGS
-
-
-def test_every_command_is_carried_out_by_something() -> None:
-    named = {parser.get_default("command") for _, parser in PARSERS}
-
-    assert named - {""} == set(COMMANDS)
+    assert len(documented) >= 8
+    assert documented - OTHER_PROGRAMS <= FLAGS
 
 
-def test_every_command_takes_the_global_flags() -> None:
+def test_every_command_has_a_handler() -> None:
+    names = {parser.get_default("command") for _, parser in PARSERS}
+
+    assert names - {""} == set(COMMANDS)
+
+
+def test_every_command_accepts_global_flags() -> None:
     for name, parser in PARSERS:
-        taken = {tuple(action.option_strings) for action in parser._actions}
-        assert taken >= {flag.words for flag in flags.GLOBAL}, name
+        accepted = {tuple(action.option_strings) for action in parser._actions}
+        assert accepted >= {flag.words for flag in flags.GLOBAL}, name
 
 
 @pytest.mark.parametrize("words", [["token", "--secret", "abc"], ["--secret", "token", "abc"]])
-def test_flags_may_stand_anywhere(dev: Shop, words: list[str]) -> None:
+def test_flags_are_accepted_in_any_position(dev: SampleProject, words: list[str]) -> None:
     dev.ok("config", "set", *words)
 
     assert dev.ok("config", "get", "token") == "abc\n"
     assert "[secret]" in dev.ok("config")
 
 
-def test_wrong_words_are_code_2_with_the_way_to_help(shop: Shop) -> None:
+def test_usage_error_exits_2_with_help_hint(shop: SampleProject) -> None:
     for argv in (("fly",), ("up", "--bogus"), ("config", "set"), ("up", "--parallel", "0")):
-        ended = shop.run(*argv)
+        result = shop.run(*argv)
 
-        assert ended.code == 2
-        assert "--help" in ended.err
+        assert result.code == 2
+        assert "--help" in result.err
 
 
 @pytest.mark.parametrize(
@@ -91,20 +91,22 @@ def test_wrong_words_are_code_2_with_the_way_to_help(shop: Shop) -> None:
         ),
     ],
 )
-def test_a_mistyped_flag_is_told_with_what_is_allowed(dev: Shop, argv: tuple[str, ...], message: str) -> None:
-    ended = dev.run(*argv)
+def test_invalid_flag_error_shows_valid_usage(
+    dev: SampleProject, argv: tuple[str, ...], message: str
+) -> None:
+    result = dev.run(*argv)
 
-    assert ended.code == 2
-    assert ended.err.startswith(f"error: {message}")
+    assert result.code == 2
+    assert result.err.startswith(f"error: {message}")
 
 
-def test_scripts_for_pulumis_cli_may_name_what_is_so_anyway(shop: Shop) -> None:
+def test_accepts_no_op_pulumi_flags(shop: SampleProject) -> None:
     shop.ok("stack", "init", "dev", "--secrets-provider", "passphrase")
     shop.ok("stack", "select", "dev", "--create", "--secrets-provider=default")
     shop.ok("up", "--yes", "--skip-preview", "--suppress-progress", "--suppress-permalink")
     shop.ok("up", "--suppress-permalink=false", "--yes", "--skip-preview")
 
-    refused = shop.run("stack", "init", "stg", "--secrets-provider", "awskms://alias/key")
+    result = shop.run("stack", "init", "stg", "--secrets-provider", "awskms://alias/key")
 
-    assert refused.code == 2
-    assert "invalid choice: 'awskms://alias/key'" in refused.err
+    assert result.code == 2
+    assert "invalid choice: 'awskms://alias/key'" in result.err

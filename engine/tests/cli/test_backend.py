@@ -1,24 +1,22 @@
-"""The backend of a command: where its address may stand."""
+"""Sources of the backend URL."""
 
 import json
 from pathlib import Path
 
-from engine.tests.cli.conftest import SALT, Shop
+from engine.tests.cli.conftest import SALT, SampleProject
 
 
-def test_no_project_no_backend_and_a_cloud_backend_are_told_with_their_remedies(
-    shop: Shop, tmp_path: Path
-) -> None:
+def test_missing_project_or_backend_errors_have_hints(shop: SampleProject, tmp_path: Path) -> None:
     del shop.env["PULUMI_BACKEND_URL"]
     assert "--backend, PULUMI_BACKEND_URL or `backend.url`" in shop.run("stack", "ls").err
     assert "(Pulumi Cloud) is not supported" in shop.run("stack", "ls", "--backend", "https://x").err
     (shop.folder / "Pulumi.yaml").unlink()
-    ended = shop.run("stack", "ls", "--backend", f"file://{tmp_path}")
-    assert ended.code == 2
-    assert "no Pulumi.yaml project file found" in ended.err
+    result = shop.run("stack", "ls", "--backend", f"file://{tmp_path}")
+    assert result.code == 2
+    assert "no Pulumi.yaml project file found" in result.err
 
 
-def test_the_backend_may_come_from_the_project_or_from_pulumi_login(shop: Shop, tmp_path: Path) -> None:
+def test_backend_comes_from_project_or_login(shop: SampleProject, tmp_path: Path) -> None:
     url = shop.env.pop("PULUMI_BACKEND_URL")
     home = Path(shop.env["PULUMI_HOME"])
     home.mkdir()

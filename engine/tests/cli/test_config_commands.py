@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from engine.tests.cli.conftest import SALT, WRITTEN_BY_PULUMI, Shop
+from engine.tests.cli.conftest import SALT, WRITTEN_BY_PULUMI, SampleProject
 
 
-def test_a_file_of_pulumis_cli_is_read_and_its_secrets_are_opened(pulumis: Shop) -> None:
+def test_reads_and_decrypts_pulumi_config_file(pulumis: SampleProject) -> None:
     assert pulumis.ok("config") == (
         'KEY    VALUE\nsize   4\ntoken  [secret]\ntree   {"a":[1],"b":{"c":"hello","d":"[secret]"}}\n'
     )
@@ -21,20 +21,20 @@ def test_a_file_of_pulumis_cli_is_read_and_its_secrets_are_opened(pulumis: Shop)
     }
 
 
-def test_secrets_are_shown_in_json_too(pulumis: Shop) -> None:
+def test_secrets_are_shown_in_json_too(pulumis: SampleProject) -> None:
     tree = {"a": [1], "b": {"c": "hello", "d": "sec"}}
-    shown = {"value": json.dumps(tree, separators=(",", ":")), "objectValue": tree, "secret": True}
+    expected = {"value": json.dumps(tree, separators=(",", ":")), "objectValue": tree, "secret": True}
 
     assert json.loads(pulumis.ok("config", "--json", "--show-secrets")) == {
         "shop:size": {"value": "4", "secret": False},
         "shop:token": {"value": "s3cr3t", "secret": True},
-        "shop:tree": shown,
+        "shop:tree": expected,
     }
-    assert json.loads(pulumis.ok("config", "get", "tree", "--json")) == shown
+    assert json.loads(pulumis.ok("config", "get", "tree", "--json")) == expected
     assert json.loads(pulumis.ok("config", "get", "token", "--json")) == {"value": "s3cr3t", "secret": True}
 
 
-def test_values_of_the_project_are_shown_until_the_stack_has_its_own(dev: Shop) -> None:
+def test_stack_values_override_project_defaults(dev: SampleProject) -> None:
     declared = (
         "{size: {type: integer, default: 3}, needed: {type: string}, 'aws:region': south, names: [a, b]}"
     )
@@ -49,13 +49,13 @@ def test_values_of_the_project_are_shown_until_the_stack_has_its_own(dev: Shop) 
     assert dev.ok("config", "get", "size") == "3\n"
 
 
-def test_an_empty_value_is_no_secret(dev: Shop) -> None:
+def test_empty_value_is_not_secret(dev: SampleProject) -> None:
     dev.ok("config", "set", "size", "")
 
     assert dev.ok("config") == "KEY   VALUE\nsize\n"
 
 
-def test_the_same_commands_write_what_pulumi_writes(dev: Shop) -> None:
+def test_writes_same_file_as_pulumi(dev: SampleProject) -> None:
     dev.ok("config", "set", "size", "4")
     dev.ok("config", "set", "--path", "tree.a[0]", "1")
     dev.ok("config", "set", "--path", "tree.b.c", "hello")
@@ -66,7 +66,7 @@ def test_the_same_commands_write_what_pulumi_writes(dev: Shop) -> None:
     )
 
 
-def test_set_all_sets_several_values(dev: Shop) -> None:
+def test_set_all_sets_several_values(dev: SampleProject) -> None:
     plain = ("--plaintext", "size=4", "--plaintext", "aws:region=a=b")
     dev.ok("config", "set-all", *plain, "--secret", "token=x")
     dev.ok("config", "set-all", "--path", "--plaintext", "tree.a[0]=1")
@@ -87,17 +87,17 @@ def test_set_all_sets_several_values(dev: Shop) -> None:
         (("--plaintext", "=5"), "--plaintext '=5': expected key=value"),
     ],
 )
-def test_set_all_sets_every_value_or_none(dev: Shop, words: tuple[str, ...], problem: str) -> None:
+def test_set_all_is_atomic(dev: SampleProject, words: tuple[str, ...], problem: str) -> None:
     before = dev.stack_file.read_text()
 
-    refused = dev.run("config", "set-all", *words)
+    result = dev.run("config", "set-all", *words)
 
-    assert refused.code == 2
-    assert problem in refused.err
+    assert result.code == 2
+    assert problem in result.err
     assert dev.stack_file.read_text() == before
 
 
-def test_a_new_secret_leaves_the_others_and_their_ciphertexts(pulumis: Shop) -> None:
+def test_new_secret_preserves_existing_ciphertexts(pulumis: SampleProject) -> None:
     pulumis.ok("config", "set", "--secret", "aws:key", "AKIA")
 
     text = pulumis.stack_file.read_text()
@@ -106,7 +106,7 @@ def test_a_new_secret_leaves_the_others_and_their_ciphertexts(pulumis: Shop) -> 
     assert pulumis.ok("config", "get", "aws:key") == "AKIA\n"
 
 
-def test_removing_a_value_leaves_the_rest(pulumis: Shop) -> None:
+def test_removing_a_value_leaves_the_rest(pulumis: SampleProject) -> None:
     pulumis.ok("config", "rm", "size")
     pulumis.ok("config", "rm", "--path", "tree.b")
     pulumis.ok("config", "rm", "never-there")
@@ -118,7 +118,7 @@ def test_removing_a_value_leaves_the_rest(pulumis: Shop) -> None:
     )
 
 
-def test_a_value_may_be_given_a_type(dev: Shop) -> None:
+def test_set_accepts_type_flag(dev: SampleProject) -> None:
     dev.ok("config", "set", "on", "true", "--type", "bool")
     dev.ok("config", "set", "share", "0.5", "--type", "float")
 
@@ -126,14 +126,14 @@ def test_a_value_may_be_given_a_type(dev: Shop) -> None:
     assert dev.run("config", "set", "on", "maybe", "--type", "bool").code == 2
 
 
-def test_a_value_that_is_not_there_is_named(dev: Shop) -> None:
-    ended = dev.run("config", "get", "nope")
+def test_missing_key_error_names_key(dev: SampleProject) -> None:
+    result = dev.run("config", "get", "nope")
 
-    assert (ended.code, ended.err) == (1, "error: configuration key 'nope' not found for stack 'dev'\n")
+    assert (result.code, result.err) == (1, "error: configuration key 'nope' not found for stack 'dev'\n")
 
 
-def test_a_wrong_passphrase_opens_nothing(pulumis: Shop) -> None:
-    ended = pulumis.run("config", "get", "token", PULUMI_CONFIG_PASSPHRASE="other")
+def test_rejects_wrong_passphrase(pulumis: SampleProject) -> None:
+    result = pulumis.run("config", "get", "token", PULUMI_CONFIG_PASSPHRASE="other")
 
-    assert ended.code == 1
-    assert "incorrect passphrase" in ended.err
+    assert result.code == 1
+    assert "incorrect passphrase" in result.err

@@ -1,4 +1,4 @@
-"""Configuration values: keys, paths, secure leaves, and the texts that programs get."""
+"""Configuration keys, paths, secrets and conversion to strings."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from engine.cli.exit_codes import CliError
 from engine.values.paths import ABSENT
 
 
-def shout(token: str) -> str:
+def fake_decrypt(token: str) -> str:
     return token.upper()
 
 
@@ -17,12 +17,12 @@ def shout(token: str) -> str:
     ("text", "key"),
     [("size", "shop:size"), ("aws:region", "aws:region"), ("aws:config:region", "aws:region")],
 )
-def test_keys_are_of_the_project_unless_they_say_otherwise(text: str, key: str) -> None:
+def test_keys_default_to_project_namespace(text: str, key: str) -> None:
     assert config_values.full_key(text, "shop") == key
 
 
 @pytest.mark.parametrize("text", ["a:b:c", ":", "a:", "", "a:b:c:d"])
-def test_a_malformed_key_is_refused_in_pulumis_words(text: str) -> None:
+def test_rejects_malformed_key(text: str) -> None:
     with pytest.raises(CliError, match="could not parse"):
         config_values.full_key(text, "shop")
 
@@ -41,15 +41,15 @@ def test_a_path_begins_with_the_name() -> None:
         ({"b": [1, True], "a": "x"}, '{"a":"x","b":[1,true]}'),
     ],
 )
-def test_programs_get_texts_as_they_are_and_all_else_as_json(value: Any, text: str) -> None:
+def test_non_string_values_are_json_encoded(value: Any, text: str) -> None:
     assert config_values.text_of(value) == text
 
 
-def test_secrets_are_opened_at_any_depth_and_masked_when_shown() -> None:
+def test_nested_secrets_are_decrypted_and_masked() -> None:
     value = {"a": [{"secure": "x"}], "secure": 1}
 
     assert config_values.contains_secure(value)
-    assert config_values.reveal(value, shout) == {"a": ["X"], "secure": 1}
+    assert config_values.reveal(value, fake_decrypt) == {"a": ["X"], "secure": 1}
     assert config_values.masked(value) == {"a": ["[secret]"], "secure": 1}
 
 
@@ -57,11 +57,11 @@ def test_secrets_are_opened_at_any_depth_and_masked_when_shown() -> None:
     ("text", "value"),
     [("true", True), ("12", 12), ("-3", -3), ("007", "007"), ("0", 0), ("1.5", "1.5"), ("x", "x"), ("", "")],
 )
-def test_texts_put_into_structures_become_numbers_and_booleans_as_pulumi_does(text: str, value: Any) -> None:
+def test_coerces_strings_like_pulumi(text: str, value: Any) -> None:
     assert config_values.coerce(text) == value
 
 
-def test_a_path_makes_what_it_needs_on_the_way() -> None:
+def test_setting_path_creates_parents() -> None:
     root = config_values.with_value(None, ("a", 0, "b"), 1)
 
     assert root == {"a": [{"b": 1}]}
@@ -78,17 +78,17 @@ def test_a_path_makes_what_it_needs_on_the_way() -> None:
         (("map", "text", "deeper"), "expected a map"),
     ],
 )
-def test_a_path_that_does_not_fit_is_refused(path: tuple[str | int, ...], message: str) -> None:
+def test_rejects_mismatched_path(path: tuple[str | int, ...], message: str) -> None:
     with pytest.raises(CliError, match=message):
         config_values.with_value({"list": [1], "map": {"text": "x"}}, path, 1)
 
 
-def test_removing_leaves_nothing_that_looks_like_a_secret() -> None:
+def test_removal_cannot_leave_secure_key_alone() -> None:
     assert config_values.without_value({"a": [1, 2]}, ("a", 0)) == {"a": [2]}
     assert config_values.without_value({"a": 1}, ("b", "c")) == {"a": 1}
     with pytest.raises(CliError, match="reserved"):
         config_values.without_value({"secure": "x", "a": 1}, ("a",))
 
 
-def test_a_secret_has_no_inside() -> None:
+def test_path_cannot_enter_secret() -> None:
     assert config_values.at({"a": {"secure": "x"}}, ("a", "secure")) is ABSENT

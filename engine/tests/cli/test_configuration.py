@@ -1,4 +1,4 @@
-"""The configuration of a run: values of the stack, defaults and rules of the project."""
+"""Resolution of stack configuration against the project's defaults and schema."""
 
 from typing import Any
 
@@ -8,27 +8,27 @@ from engine.cli import configuration
 from engine.cli.exit_codes import CliError
 
 
-def shout(token: str) -> str:
+def fake_decrypt(token: str) -> str:
     return token.upper()
 
 
-def resolve(declared: dict[str, Any], given: dict[str, Any]) -> configuration.Configuration:
-    return configuration.resolve("dev", "shop", declared, given, shout)
+def resolve(declared: dict[str, Any], values: dict[str, Any]) -> configuration.Configuration:
+    return configuration.resolve("dev", "shop", declared, values, fake_decrypt)
 
 
-def test_the_projects_defaults_fill_in_and_the_stack_wins() -> None:
+def test_stack_values_override_project_defaults() -> None:
     declared = {"size": {"type": "integer", "default": 1}, "aws:region": "eu", "color": {"value": "red"}}
 
-    found = resolve(declared, {"shop:size": "5"})
+    config = resolve(declared, {"shop:size": "5"})
 
-    assert found.plain == {"shop:size": "5", "aws:region": "eu", "shop:color": "red"}
+    assert config.plain == {"shop:size": "5", "aws:region": "eu", "shop:color": "red"}
 
 
-def test_values_with_a_secret_inside_are_secret_as_a_whole() -> None:
-    found = resolve({}, {"shop:a": {"x": {"secure": "s"}, "y": 1}, "shop:b": "plain"})
+def test_nested_secret_makes_whole_value_secret() -> None:
+    config = resolve({}, {"shop:a": {"x": {"secure": "s"}, "y": 1}, "shop:b": "plain"})
 
-    assert found.secret == {"shop:a": '{"x":"S","y":1}'}
-    assert found.masked_values() == {"shop:a": "[secret]", "shop:b": "plain"}
+    assert config.secret == {"shop:a": '{"x":"S","y":1}'}
+    assert config.masked_values() == {"shop:a": "[secret]", "shop:b": "plain"}
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_values_with_a_secret_inside_are_secret_as_a_whole() -> None:
         ({"a": {"type": "text"}}, {"shop:a": "x"}, "allowed types: string"),
     ],
 )
-def test_configuration_that_breaks_the_projects_declaration_is_refused(
+def test_rejects_config_that_violates_schema(
     declared: dict[str, Any], given: dict[str, Any], message: str
 ) -> None:
     with pytest.raises(CliError, match=message):

@@ -1,4 +1,4 @@
-"""up, preview, refresh and destroy as a user without a terminal sees them."""
+"""Non-interactive `up`, `preview`, `refresh` and `destroy`."""
 
 import json
 import sys
@@ -9,12 +9,12 @@ from rich.console import Console
 from engine.cli import terminal
 from engine.cli.deploy_commands import Deployment
 from engine.cli.terminal import Terminal
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 pytestmark = pytest.mark.long
 
 
-def test_up_previews_then_does_it_and_tells_line_by_line(dev: Shop) -> None:
+def test_up_previews_then_applies(dev: SampleProject) -> None:
     out = dev.ok("up", "--yes")
 
     assert out.index("Previewing update (dev):") < out.index("Updating (dev):")
@@ -26,7 +26,7 @@ def test_up_previews_then_does_it_and_tells_line_by_line(dev: Shop) -> None:
     assert dev.world.names("create") == ["first", "second"]
 
 
-def test_preview_changes_nothing(dev: Shop) -> None:
+def test_preview_changes_nothing(dev: SampleProject) -> None:
     out = dev.ok("preview")
 
     assert " +  fake:index:Thing first create\n" in out
@@ -35,13 +35,13 @@ def test_preview_changes_nothing(dev: Shop) -> None:
     assert dev.world.resources == {}
 
 
-def test_preview_only_stops_before_the_update(dev: Shop) -> None:
+def test_preview_only_stops_before_the_update(dev: SampleProject) -> None:
     dev.ok("up", "--preview-only")
 
     assert dev.world.resources == {}
 
 
-def test_a_change_is_shown_with_old_and_new_values_and_why_it_replaces(deployed: Shop) -> None:
+def test_diff_shows_values_and_replacement_reason(deployed: SampleProject) -> None:
     out = deployed.ok("preview", "--diff", "-c", "size=2", "-c", "forced=b")
 
     assert "      ~ size: 1 => 2\n" in out
@@ -49,32 +49,32 @@ def test_a_change_is_shown_with_old_and_new_values_and_why_it_replaces(deployed:
     assert '~ forced: "a" => "b"  (replaces)' in out
 
 
-def test_config_flags_are_saved_in_the_stacks_file(dev: Shop) -> None:
+def test_config_flags_are_saved_to_stack_file(dev: SampleProject) -> None:
     dev.ok("preview", "-c", "size=7")
 
     assert 'shop:size: "7"' in dev.stack_file.read_text()
 
 
-def test_expecting_no_changes_is_code_7(deployed: Shop) -> None:
+def test_expect_no_changes_exits_7(deployed: SampleProject) -> None:
     assert deployed.run("preview", "--expect-no-changes").code == 0
-    ended = deployed.run("preview", "--expect-no-changes", "-c", "size=2")
+    result = deployed.run("preview", "--expect-no-changes", "-c", "size=2")
 
-    assert ended.code == 7
-    assert "no changes were expected for preview but changes were proposed" in ended.err
+    assert result.code == 7
+    assert "no changes were expected for preview but changes were proposed" in result.err
 
 
-def test_a_failed_step_is_told_with_its_resource_and_without_traces(dev: Shop) -> None:
+def test_failed_step_is_reported_without_traceback(dev: SampleProject) -> None:
     dev.world.fail("create", "first", "no room left")
 
-    ended = dev.run("up", "--yes", "--skip-preview")
+    result = dev.run("up", "--yes", "--skip-preview")
 
-    assert ended.code == 1
-    assert "**creating failed**" in ended.out
-    assert "  fake:index:Thing (first):\n    error: no room left\n" in ended.out
-    assert ended.err == "error: update failed\n"
+    assert result.code == 1
+    assert "**creating failed**" in result.out
+    assert "  fake:index:Thing (first):\n    error: no room left\n" in result.out
+    assert result.err == "error: update failed\n"
 
 
-def test_a_hook_refuses_an_update_before_its_first_change_without_a_preview_too(dev: Shop) -> None:
+def test_hook_blocks_update_even_with_skip_preview(dev: SampleProject) -> None:
     dev.write(
         "__main__.py",
         """
@@ -94,15 +94,15 @@ Thing("second", size=size, opts=pulumi.ResourceOptions(hooks=binding, depends_on
     )
     dev.ok("up", "--yes", "--skip-preview")
 
-    ended = dev.run("up", "--yes", "--skip-preview", "-c", "size=2")
+    result = dev.run("up", "--yes", "--skip-preview", "-c", "size=2")
 
-    assert ended.code == 1
-    assert "the size cannot change" in ended.out
-    assert {each["size"] for each in dev.world.resources.values()} == {1}
+    assert result.code == 1
+    assert "the size cannot change" in result.out
+    assert {resource["size"] for resource in dev.world.resources.values()} == {1}
     assert "Previewing" not in dev.ok("up", "--yes", "--skip-preview", "-c", "size=1")
 
 
-def test_a_project_may_ask_for_a_refresh_each_time(deployed: Shop) -> None:
+def test_project_can_enable_automatic_refresh(deployed: SampleProject) -> None:
     next(iter(deployed.world.resources.values()))["size"] = 5
     unseen = deployed.ok("preview")
     deployed.write("Pulumi.yaml", "name: shop\nruntime: python\noptions: {refresh: always}\n")
@@ -115,7 +115,7 @@ def test_a_project_may_ask_for_a_refresh_each_time(deployed: Shop) -> None:
     assert "only `refresh: always` is allowed" in deployed.run("preview").err
 
 
-def test_refresh_shows_drift_and_records_it(deployed: Shop) -> None:
+def test_refresh_shows_drift_and_records_it(deployed: SampleProject) -> None:
     changed = next(key for key in deployed.world.resources if key.startswith("first"))
     deployed.world.resources[changed]["size"] = 9
 
@@ -127,7 +127,7 @@ def test_refresh_shows_drift_and_records_it(deployed: Shop) -> None:
     assert '"size": 9' in deployed.ok("stack", "export")
 
 
-def test_destroy_deletes_everything_and_keeps_the_stack(deployed: Shop) -> None:
+def test_destroy_deletes_everything_and_keeps_the_stack(deployed: SampleProject) -> None:
     out = deployed.ok("destroy", "--yes")
 
     assert "    - 4 to delete\n" in out
@@ -137,14 +137,14 @@ def test_destroy_deletes_everything_and_keeps_the_stack(deployed: Shop) -> None:
     assert "dev" in deployed.ok("stack", "ls")
 
 
-def test_destroy_can_remove_the_stack_too(deployed: Shop) -> None:
+def test_destroy_can_remove_the_stack_too(deployed: SampleProject) -> None:
     deployed.ok("destroy", "--yes", "--remove")
 
     assert "dev" not in deployed.ok("stack", "ls")
     assert not deployed.stack_file.exists()
 
 
-def test_structured_and_secret_configuration_reaches_the_program(dev: Shop) -> None:
+def test_structured_and_secret_config_reaches_program(dev: SampleProject) -> None:
     dev.write(
         "__main__.py",
         "import pulumi\nc = pulumi.Config()\npulumi.export('tree', c.require_object('tree'))\n"
@@ -156,12 +156,12 @@ def test_structured_and_secret_configuration_reaches_the_program(dev: Shop) -> N
 
     dev.ok("up", "--yes", "--skip-preview")
 
-    shown = json.loads(dev.ok("stack", "output", "--json"))
-    assert shown == {"n": 4, "token": "[secret]", "tree": {"a": [{"b": 3}]}}
+    outputs = json.loads(dev.ok("stack", "output", "--json"))
+    assert outputs == {"n": 4, "token": "[secret]", "tree": {"a": [{"b": 3}]}}
     assert json.loads(dev.ok("stack", "output", "--json", "--show-secrets"))["token"] == "s3cr3t"
 
 
-def test_the_message_and_the_outcome_are_in_the_history(deployed: Shop) -> None:
+def test_history_records_message_and_result(deployed: SampleProject) -> None:
     deployed.ok("up", "--yes", "-m", "second thoughts")
 
     entries = json.loads(deployed.ok("history", "--json"))
@@ -171,7 +171,7 @@ def test_the_message_and_the_outcome_are_in_the_history(deployed: Shop) -> None:
     assert "second thoughts" in deployed.ok("stack", "history", "--page-size", "1")
 
 
-def test_targets_limit_what_is_changed(deployed: Shop) -> None:
+def test_targets_limit_what_is_changed(deployed: SampleProject) -> None:
     target = "urn:pulumi:dev::shop::**::second"
 
     deployed.ok("up", "--yes", "--skip-preview", "-c", "size=2", "-c", "forced=b", "--target", target)
@@ -180,7 +180,7 @@ def test_targets_limit_what_is_changed(deployed: Shop) -> None:
     assert deployed.world.names("create") == ["first", "second", "second"]
 
 
-def test_excluded_resources_keep_their_dependents_out_too_if_asked(deployed: Shop) -> None:
+def test_exclude_dependents_flag(deployed: SampleProject) -> None:
     excluded = ["--exclude", "urn:pulumi:dev::shop::fake:index:Group$fake:index:Thing::first"]
     change = ["-c", "size=2", "-c", "forced=b"]
 
@@ -191,7 +191,7 @@ def test_excluded_resources_keep_their_dependents_out_too_if_asked(deployed: Sho
     assert "+- 1 to replace" in deployed.ok("preview", *excluded, *change)
 
 
-def test_a_resource_can_be_replaced_by_request(deployed: Shop) -> None:
+def test_target_replace_replaces_resource(deployed: SampleProject) -> None:
     urn = "urn:pulumi:dev::shop::fake:index:Thing::second"
 
     out = deployed.ok("up", "--yes", "--target-replace", urn, "-c", "size=2")
@@ -201,26 +201,26 @@ def test_a_resource_can_be_replaced_by_request(deployed: Shop) -> None:
     assert deployed.world.names("update") == []
 
 
-class Somebody:
-    """Stands for the user at the prompt, and for somebody else who is quicker."""
+class ConcurrentUpdate:
+    """Replaces the confirmation prompt and runs another update before it returns."""
 
-    def __init__(self, shop: Shop) -> None:
+    def __init__(self, shop: SampleProject) -> None:
         self._shop = shop
 
     def __call__(self, *_: object) -> None:
         assert self._shop.run("up", "--yes", "--skip-preview", "-c", "size=8").code == 0
 
 
-def test_a_state_that_moved_after_the_preview_is_left_alone(
-    deployed: Shop, monkeypatch: pytest.MonkeyPatch
+def test_up_aborts_if_state_changed_after_preview(
+    deployed: SampleProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Deployment, "_confirm", Somebody(deployed))
+    monkeypatch.setattr(Deployment, "_confirm", ConcurrentUpdate(deployed))
     monkeypatch.setattr(terminal, "connect", lambda *_, **__: interactive())
 
-    ended = deployed.run("up", "-c", "size=9")
+    result = deployed.run("up", "-c", "size=9")
 
-    assert ended.code == 1
-    assert "was changed by another operation" in ended.err
+    assert result.code == 1
+    assert "was changed by another operation" in result.err
     assert deployed.world.names("update") == ["first"], "only the other's update was carried out"
 
 
@@ -228,7 +228,7 @@ def interactive() -> Terminal:
     return Terminal(Console(file=sys.stdout), Console(file=sys.stderr), interactive=True)
 
 
-def test_traces_show_no_secret_configuration(dev: Shop) -> None:
+def test_traces_show_no_secret_configuration(dev: SampleProject) -> None:
     dev.ok("config", "set", "--secret", "token", "s3cr3t-token")
     dev.write(
         "__main__.py",
@@ -238,9 +238,9 @@ def test_traces_show_no_secret_configuration(dev: Shop) -> None:
         "except KeyError as error:\n    raise ValueError(token) from error\n",
     )
 
-    ended = dev.run("preview", "--verbose")
+    result = dev.run("preview", "--verbose")
 
-    assert ended.code == 1
-    assert "KeyError: '[secret]'" in ended.err
-    assert "ValueError: [secret]" in ended.err
-    assert "s3cr3t-token" not in ended.err + ended.out
+    assert result.code == 1
+    assert "KeyError: '[secret]'" in result.err
+    assert "ValueError: [secret]" in result.err
+    assert "s3cr3t-token" not in result.err + result.out

@@ -1,4 +1,4 @@
-"""`manifests`: a stack's objects in a folder for a Git repository, kept up to date, secrets left out."""
+"""The `manifests` command, which exports a stack's objects to a folder for GitOps."""
 
 import json
 import stat
@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 SECRET = {
     "apiVersion": "v1",
@@ -26,8 +26,8 @@ def settings(name: str = "settings") -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "1"}}
 
 
-def deploy(shop: Shop, *documents: dict[str, Any], stack: str = "dev") -> None:
-    """Make the stack's state one of these objects, secrets sealed by the stack's passphrase."""
+def deploy(shop: SampleProject, *documents: dict[str, Any], stack: str = "dev") -> None:
+    """Imports a state that contains these objects, encrypting secrets with the stack's passphrase."""
     resources: list[dict[str, Any]] = [
         {
             "urn": f"urn:pulumi:{stack}::shop::pulumi:pulumi:Stack::shop-{stack}",
@@ -60,7 +60,7 @@ def deploy(shop: Shop, *documents: dict[str, Any], stack: str = "dev") -> None:
     shop.ok("import", "-s", stack, "--file", str(shop.write("state.json", json.dumps(state))))
 
 
-def written(folder: Path) -> dict[str, str]:
+def read_files(folder: Path) -> dict[str, str]:
     """The files below a folder by their path."""
     return {
         str(path.relative_to(folder)): path.read_text()
@@ -69,25 +69,25 @@ def written(folder: Path) -> dict[str, str]:
     }
 
 
-def test_objects_are_written_and_secrets_left_out_and_named_without_a_passphrase(dev: Shop) -> None:
+def test_writes_objects_and_omits_secrets(dev: SampleProject) -> None:
     deploy(dev, settings(), SECRET)
     del dev.env["PULUMI_CONFIG_PASSPHRASE"]
 
-    ended = dev.run("manifests", "out")
+    result = dev.run("manifests", "out")
 
-    assert (ended.code, ended.out) == (0, f"1 manifests in {dev.folder}/out\n")
-    assert ended.err == (
+    assert (result.code, result.out) == (0, f"1 manifests in {dev.folder}/out\n")
+    assert result.err == (
         "omitted from dev: Secret ns/token: its data is secret\n"
         "Secrets are omitted. Use --secret-store to replace them with ExternalSecrets, or "
         "--show-secrets to write them in plain text\n"
     )
-    files = written(dev.folder / "out")
+    files = read_files(dev.folder / "out")
     assert yaml.safe_load(files["2-configmap_ns_settings.yaml"]) == settings()
     assert yaml.safe_load(files["kustomization.yaml"])["resources"] == ["2-configmap_ns_settings.yaml"]
     assert len(files) == 2
 
 
-def test_the_folder_follows_the_stack_and_keeps_what_others_put_there(dev: Shop) -> None:
+def test_syncs_folder_and_keeps_unrelated_files(dev: SampleProject) -> None:
     deploy(dev, settings("old"), settings("kept"))
     dev.ok("manifests", "out")
     dev.write("out/README.md", "ours")
@@ -95,7 +95,7 @@ def test_the_folder_follows_the_stack_and_keeps_what_others_put_there(dev: Shop)
 
     dev.ok("manifests", "out")
 
-    assert list(written(dev.folder / "out")) == [
+    assert list(read_files(dev.folder / "out")) == [
         "2-configmap_ns_kept.yaml",
         "2-configmap_ns_new.yaml",
         "README.md",
@@ -103,27 +103,27 @@ def test_the_folder_follows_the_stack_and_keeps_what_others_put_there(dev: Shop)
     ]
 
 
-def test_a_folder_with_somebody_elses_kustomization_is_left_alone(dev: Shop) -> None:
+def test_does_not_overwrite_external_kustomization(dev: SampleProject) -> None:
     deploy(dev, settings())
     dev.write("out/kustomization.yaml", "resources: [theirs.yaml]\n")
 
-    ended = dev.run("manifests", "out")
+    result = dev.run("manifests", "out")
 
-    assert ended.code == 1
-    assert "out/kustomization.yaml was not written by this command; choose another folder" in ended.err
-    assert list(written(dev.folder / "out")) == ["kustomization.yaml"]
+    assert result.code == 1
+    assert "out/kustomization.yaml was not written by this command; choose another folder" in result.err
+    assert list(read_files(dev.folder / "out")) == ["kustomization.yaml"]
 
 
-def test_secrets_are_references_into_a_store_where_one_is_named(dev: Shop) -> None:
+def test_secret_store_flag_writes_external_secrets(dev: SampleProject) -> None:
     deploy(dev, SECRET)
 
     dev.ok("manifests", "out", "--secret-store", "SecretStore/vault")
 
-    text = written(dev.folder / "out")["2-externalsecret.external-secrets.io_ns_token.yaml"]
+    text = read_files(dev.folder / "out")["2-externalsecret.external-secrets.io_ns_token.yaml"]
     assert yaml.safe_load(text)["spec"]["secretStoreRef"] == {"kind": "SecretStore", "name": "vault"}
 
 
-def test_secrets_are_shown_on_request_to_their_owner_only(dev: Shop) -> None:
+def test_show_secrets_writes_owner_only_files(dev: SampleProject) -> None:
     deploy(dev, SECRET)
 
     dev.ok("manifests", "out", "--show-secrets")
@@ -133,13 +133,13 @@ def test_secrets_are_shown_on_request_to_their_owner_only(dev: Shop) -> None:
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_stacks_get_a_folder_each_which_is_emptied_when_the_stack_is_removed(dev: Shop) -> None:
+def test_all_flag_syncs_one_folder_per_stack(dev: SampleProject) -> None:
     dev.ok("stack", "init", "stg", "--no-select")
     dev.ok("stack", "init", "empty", "--no-select")
     deploy(dev, settings())
     deploy(dev, settings("other"), stack="stg")
     dev.ok("manifests", "out", "--all")
-    assert list(written(dev.folder / "out")) == [
+    assert list(read_files(dev.folder / "out")) == [
         "dev/2-configmap_ns_settings.yaml",
         "dev/kustomization.yaml",
         "kustomization.yaml",
@@ -148,24 +148,24 @@ def test_stacks_get_a_folder_each_which_is_emptied_when_the_stack_is_removed(dev
     ]
     dev.ok("stack", "rm", "stg", "--yes", "--force")
 
-    said = dev.ok("manifests", "out", "--all", "--project", "shop")
+    output = dev.ok("manifests", "out", "--all", "--project", "shop")
 
-    assert said == f"1 manifests in {dev.folder}/out\n"
-    files = written(dev.folder / "out")
+    assert output == f"1 manifests in {dev.folder}/out\n"
+    files = read_files(dev.folder / "out")
     assert list(files) == ["dev/2-configmap_ns_settings.yaml", "dev/kustomization.yaml", "kustomization.yaml"]
     assert yaml.safe_load(files["kustomization.yaml"])["resources"] == ["dev"]
 
 
-def test_stacks_of_another_project_are_written_too(dev: Shop) -> None:
-    """As those of functions are: their project has no folder."""
+def test_exports_stacks_of_another_project(dev: SampleProject) -> None:
+    """Function stacks need this, because their project has no folder."""
     deploy(dev, settings())
     dev.write("Pulumi.yaml", "name: other\nruntime: python\n")
 
     dev.ok("manifests", "one", "--project", "shop", "-s", "dev")
     dev.ok("manifests", "all", "--project", "shop", "--all")
 
-    assert list(written(dev.folder / "one")) == ["2-configmap_ns_settings.yaml", "kustomization.yaml"]
-    assert "dev/kustomization.yaml" in written(dev.folder / "all")
+    assert list(read_files(dev.folder / "one")) == ["2-configmap_ns_settings.yaml", "kustomization.yaml"]
+    assert "dev/kustomization.yaml" in read_files(dev.folder / "all")
 
 
 @pytest.mark.parametrize(
@@ -183,11 +183,9 @@ def test_stacks_of_another_project_are_written_too(dev: Shop) -> None:
         pytest.param([], 2, "the following arguments are required: folder", id="no-folder"),
     ],
 )
-def test_manifests_that_cannot_be_written_are_an_error(
-    dev: Shop, argv: list[str], code: int, said: str
-) -> None:
-    ended = dev.run("manifests", *argv)
+def test_reports_export_errors(dev: SampleProject, argv: list[str], code: int, said: str) -> None:
+    result = dev.run("manifests", *argv)
 
-    assert ended.code == code
-    assert said in ended.err
+    assert result.code == code
+    assert said in result.err
     assert not (dev.folder / "out").exists()

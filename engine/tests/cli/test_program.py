@@ -7,46 +7,46 @@ from pathlib import Path
 
 import pytest
 
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 
-def test_a_missing_program_is_named(dev: Shop) -> None:
+def test_reports_missing_program(dev: SampleProject) -> None:
     (dev.folder / "__main__.py").unlink()
 
-    ended = dev.run("preview")
+    result = dev.run("preview")
 
-    assert ended.code == 2
-    assert "no program found at" in ended.err
+    assert result.code == 2
+    assert "no program found at" in result.err
 
 
 @pytest.mark.long
-def test_an_exception_of_the_program_is_located_and_traced_only_on_request(dev: Shop) -> None:
+def test_program_traceback_requires_verbose(dev: SampleProject) -> None:
     dev.write("__main__.py", "def declare():\n    raise ValueError('no such size')\n\ndeclare()\n")
 
-    ended = dev.run("preview")
+    result = dev.run("preview")
     traced = dev.run("preview", "--verbose")
 
-    assert ended.code == 1
-    assert "no such size" in ended.out
-    assert "at __main__.py, line 2, in declare: raise ValueError('no such size')" in ended.err
-    assert "Traceback" not in ended.err
+    assert result.code == 1
+    assert "no such size" in result.out
+    assert "at __main__.py, line 2, in declare: raise ValueError('no such size')" in result.err
+    assert "Traceback" not in result.err
     assert "Traceback" in traced.err
 
 
 @pytest.mark.long
-def test_a_program_may_end_itself_early_and_with_a_code_it_has_failed(dev: Shop) -> None:
+def test_only_nonzero_program_exit_fails(dev: SampleProject) -> None:
     dev.write("__main__.py", "import sys, pulumi\npulumi.export('x', 1)\nsys.exit()\n")
     assert "x: 1" in dev.ok("preview")
 
     dev.write("__main__.py", "import sys\nsys.exit(3)\n")
-    ended = dev.run("preview")
+    result = dev.run("preview")
 
-    assert ended.code == 1
-    assert "the program exited with sys.exit(3)" in ended.out
+    assert result.code == 1
+    assert "the program exited with sys.exit(3)" in result.out
 
 
 @pytest.mark.long
-def test_each_run_imports_the_projects_modules_afresh(dev: Shop) -> None:
+def test_each_run_reimports_project_modules(dev: SampleProject) -> None:
     dev.write("__main__.py", "import pulumi\nimport inner.values\npulumi.export('x', inner.values.X)\n")
     dev.write("inner/__init__.py", "")
     dev.write("inner/values.py", "X = 'first'\n")
@@ -59,7 +59,7 @@ def test_each_run_imports_the_projects_modules_afresh(dev: Shop) -> None:
 
 
 @pytest.mark.long
-def test_the_program_runs_in_its_own_folder_and_leaves_the_process_as_it_was(dev: Shop) -> None:
+def test_program_runs_in_its_folder_and_restores_process(dev: SampleProject) -> None:
     dev.write("Pulumi.yaml", "name: shop\nruntime: {name: python}\nmain: app/\n")
     dev.write("app/teas.py", "")
     text = "import os, sys, pulumi, teas\npulumi.export('seen', [os.getcwd(), sys.path[0]])\n"

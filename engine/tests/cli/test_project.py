@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.tests.cli.conftest import SALT, Shop
+from engine.tests.cli.conftest import SALT, SampleProject
 
 
-def test_stack_files_are_where_the_project_says(shop: Shop) -> None:
+def test_honours_stack_config_dir(shop: SampleProject) -> None:
     shop.write("Pulumi.yaml", "name: shop\nruntime: python\nstackConfigDir: stacks\n")
     shop.write("stacks/Pulumi.dev.yaml", f"# ours\nencryptionsalt: {SALT}\n")
     shop.ok("stack", "init", "dev")
@@ -17,7 +17,7 @@ def test_stack_files_are_where_the_project_says(shop: Shop) -> None:
     assert not shop.stack_file.exists()
 
 
-def test_a_project_is_found_from_a_folder_below(dev: Shop) -> None:
+def test_finds_project_from_subfolder(dev: SampleProject) -> None:
     inner = dev.write("a/b/file", "").parent
 
     assert "dev" in dev.ok("stack", "ls", "-C", str(inner))
@@ -32,10 +32,10 @@ def test_a_project_is_found_from_a_folder_below(dev: Shop) -> None:
         ("name: shop\nruntime: python\nbackend: {url: 3}\n", "`url` is 3"),
     ],
 )
-def test_a_project_file_that_is_none_is_refused(shop: Shop, text: str, message: str) -> None:
+def test_rejects_invalid_project_file(shop: SampleProject, text: str, message: str) -> None:
     shop.write("Pulumi.yaml", text)
 
-    ended = shop.run("stack", "ls")
+    result = shop.run("stack", "ls")
 
-    assert ended.code == 2
-    assert message in ended.err
+    assert result.code == 2
+    assert message in result.err

@@ -1,4 +1,4 @@
-"""The providers of a run are imported when a program needs them, and named when they are not there."""
+"""Lazy import of providers."""
 
 import subprocess
 import sys
@@ -10,13 +10,13 @@ from engine import Unsupported
 from engine.cli import providers
 
 
-def test_providers_are_imported_only_once_a_program_needs_them() -> None:
+def test_providers_are_imported_lazily() -> None:
     text = (
         "import sys; from engine.cli import main, providers; providers.factories(); "
         "print([m for m in sys.modules if m.startswith(('engine.kubernetes', 'engine.aws', 'boto'))])"
     )
 
-    ended = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", text],
         cwd=Path(__file__).parents[3],
         capture_output=True,
@@ -24,10 +24,10 @@ def test_providers_are_imported_only_once_a_program_needs_them() -> None:
         check=True,
     )
 
-    assert ended.stdout == "[]\n"
+    assert result.stdout == "[]\n"
 
 
-def test_every_known_provider_can_be_made() -> None:
+def test_every_provider_can_be_created() -> None:
     for package, factory in providers.factories().items():
         provider = factory()
 
@@ -36,7 +36,7 @@ def test_every_known_provider_can_be_made() -> None:
         factory.close()
 
 
-def test_a_provider_that_is_not_installed_is_refused_by_name() -> None:
+def test_reports_uninstalled_provider() -> None:
     factory = providers.LazyFactory("random", "engine.nowhere:RandomProviders")
 
     with pytest.raises(Unsupported, match="provider for package 'random' is not installed"):

@@ -30,7 +30,7 @@ pulumi.export("settings", settings.metadata.name)
 pytestmark = pytest.mark.cluster
 
 
-def test_a_sample_project_lives_and_dies_on_a_real_api_server(
+def test_project_lifecycle_on_real_api_server(
     tmp_path: Path, real_kubeconfig: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", real_kubeconfig)

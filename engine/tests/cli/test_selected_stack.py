@@ -3,10 +3,10 @@
 import json
 from pathlib import Path
 
-from engine.tests.cli.conftest import SALT, Shop
+from engine.tests.cli.conftest import SALT, SampleProject
 
 
-def test_commands_follow_the_selection_the_flag_and_the_environment(dev: Shop) -> None:
+def test_stack_comes_from_selection_flag_or_environment(dev: SampleProject) -> None:
     dev.write("Pulumi.stg.yaml", f"encryptionsalt: {SALT}\n")
     dev.ok("stack", "init", "stg")
 
@@ -21,8 +21,8 @@ def test_commands_follow_the_selection_the_flag_and_the_environment(dev: Shop) -
     assert dev.run("stack").code == 6
 
 
-def test_the_selection_is_kept_where_pulumi_keeps_it(dev: Shop) -> None:
-    path = selections(dev)
+def test_selection_is_stored_in_pulumi_workspace(dev: SampleProject) -> None:
+    path = workspace_file(dev)
 
     assert path.name.startswith("shop-")
     assert path.name.endswith("-workspace.json")
@@ -31,29 +31,29 @@ def test_the_selection_is_kept_where_pulumi_keeps_it(dev: Shop) -> None:
     }
 
 
-def test_a_selection_made_by_pulumi_is_followed(dev: Shop) -> None:
+def test_honours_selection_made_by_pulumi(dev: SampleProject) -> None:
     dev.write("Pulumi.stg.yaml", f"encryptionsalt: {SALT}\n")
     dev.ok("stack", "init", "stg", "--no-select")
     url = dev.env["PULUMI_BACKEND_URL"]
 
-    selections(dev).write_text(json.dumps({"stack": "dev", "stacks": {url: "organization/shop/stg"}}))
+    workspace_file(dev).write_text(json.dumps({"stack": "dev", "stacks": {url: "organization/shop/stg"}}))
 
     assert "Current stack is stg:" in dev.ok("stack")
 
 
-def test_a_selection_of_an_older_version_is_followed_until_the_next_one(dev: Shop) -> None:
+def test_honours_and_migrates_legacy_selection(dev: SampleProject) -> None:
     dev.write("Pulumi.stg.yaml", f"encryptionsalt: {SALT}\n")
     dev.ok("stack", "init", "stg", "--no-select")
-    selections(dev).write_text(json.dumps({"stack": "stg"}))
+    workspace_file(dev).write_text(json.dumps({"stack": "stg"}))
     assert "Current stack is stg:" in dev.ok("stack")
 
     dev.ok("stack", "select", "dev")
 
     assert "Current stack is dev:" in dev.ok("stack")
-    assert "stack" not in json.loads(selections(dev).read_text())
+    assert "stack" not in json.loads(workspace_file(dev).read_text())
 
 
-def test_each_backend_has_a_selection_of_its_own(dev: Shop, tmp_path: Path) -> None:
+def test_selection_is_per_backend(dev: SampleProject, tmp_path: Path) -> None:
     elsewhere = f"file://{tmp_path}/elsewhere"
 
     assert dev.run("stack", "--backend", elsewhere).code == 6
@@ -65,12 +65,12 @@ def test_each_backend_has_a_selection_of_its_own(dev: Shop, tmp_path: Path) -> N
     assert "Current stack is prd:" in dev.ok("stack", "--backend", elsewhere)
 
 
-def test_a_command_on_files_follows_the_selection_without_any_backend(dev: Shop) -> None:
+def test_config_uses_selection_without_backend(dev: SampleProject) -> None:
     dev.ok("config", "set", "colour", "red", PULUMI_BACKEND_URL="")
 
     assert dev.ok("config", "get", "colour") == "red\n"
 
 
-def selections(shop: Shop) -> Path:
+def workspace_file(shop: SampleProject) -> Path:
     (path,) = Path(shop.env["PULUMI_HOME"], "workspaces").iterdir()
     return path

@@ -2,21 +2,21 @@
 
 import json
 
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 
-def test_a_new_stack_has_one_salt_in_state_and_file(shop: Shop) -> None:
+def test_state_and_stack_file_share_salt(shop: SampleProject) -> None:
     shop.ok("stack", "init", "dev")
 
     salt = shop.stack_file.read_text().removeprefix("encryptionsalt: ").strip()
     assert json.loads(shop.ok("export"))["deployment"]["secrets_providers"]["state"] == {"salt": salt}
 
 
-def test_a_stack_of_another_project_is_refused(dev: Shop) -> None:
+def test_rejects_stack_of_another_project(dev: SampleProject) -> None:
     assert "expected organization/shop/dev" in dev.run("stack", "-s", "organization/other/dev").err
 
 
-def test_a_secret_of_the_state_gives_the_file_its_salt(shop: Shop) -> None:
+def test_stack_file_recovers_salt_from_state(shop: SampleProject) -> None:
     shop.ok("stack", "init", "dev")
     salt = shop.stack_file.read_text().removeprefix("encryptionsalt: ").strip()
     shop.ok("up", "--yes", "--skip-preview")

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 pytestmark = pytest.mark.long
 
@@ -23,40 +23,38 @@ def interrupt_when(started: threading.Event, times: int = 1) -> threading.Thread
     return thread
 
 
-def test_the_first_interruption_lets_running_steps_finish(dev: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    started, go_on = dev.world.hang("create", "first")
-    told: list[str] = []
-    monkeypatch.setattr("engine.cli.signals.write_now", lambda text: (told.append(text), go_on.set()))
+def test_first_interrupt_lets_steps_finish(dev: SampleProject, monkeypatch: pytest.MonkeyPatch) -> None:
+    started, resume = dev.world.hang("create", "first")
+    messages: list[str] = []
+    monkeypatch.setattr("engine.cli.signals.write_now", lambda text: (messages.append(text), resume.set()))
     thread = interrupt_when(started)
 
-    ended = dev.run("up", "--yes", "--skip-preview")
+    result = dev.run("up", "--yes", "--skip-preview")
 
     thread.join()
-    assert ended.code == 1
-    assert "error: update canceled" in ended.err
-    assert "If you would like to terminate immediately, press ^C again" in told[0]
+    assert result.code == 1
+    assert "error: update canceled" in result.err
+    assert "If you would like to terminate immediately, press ^C again" in messages[0]
     assert dev.world.names("create") == ["first"]
     assert "::first" in dev.ok("stack", "export")
 
 
-def test_the_second_interruption_stops_at_once_and_is_code_8(
-    dev: Shop, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    started, go_on = dev.world.hang("create", "first")
-    told: list[str] = []
+def test_second_interrupt_exits_8_immediately(dev: SampleProject, monkeypatch: pytest.MonkeyPatch) -> None:
+    started, resume = dev.world.hang("create", "first")
+    messages: list[str] = []
 
-    def tell(text: str) -> None:
-        told.append(text)
-        if len(told) == 1:
+    def record_message(text: str) -> None:
+        messages.append(text)
+        if len(messages) == 1:
             os.kill(os.getpid(), signal.SIGINT)
 
-    monkeypatch.setattr("engine.cli.signals.write_now", tell)
+    monkeypatch.setattr("engine.cli.signals.write_now", record_message)
     thread = interrupt_when(started)
 
-    ended = dev.run("up", "--yes", "--skip-preview")
+    result = dev.run("up", "--yes", "--skip-preview")
 
-    go_on.set()
+    resume.set()
     thread.join()
-    assert ended.code == 8
+    assert result.code == 8
     assert json.loads(dev.ok("stack", "export"))["deployment"]["pending_operations"][0]["type"] == "creating"
     assert "in progress" not in dev.ok("stack", "ls"), "the lock was given back"

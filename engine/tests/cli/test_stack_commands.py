@@ -1,4 +1,4 @@
-"""The stack commands: what is listed, made, renamed, exported, imported and forgotten."""
+"""The `stack` commands."""
 
 import json
 from pathlib import Path
@@ -6,19 +6,19 @@ from pathlib import Path
 import pytest
 
 from engine import FileBackend, StackRef
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 from state_storage.locks import held
 
 
-def test_a_new_stack_is_selected_and_listed(dev: Shop) -> None:
+def test_a_new_stack_is_selected_and_listed(dev: SampleProject) -> None:
     assert dev.ok("stack", "ls").splitlines()[1].split()[0] == "dev*"
     assert json.loads(dev.ok("stack", "ls", "--json"))[0]["current"] is True
 
 
-def test_a_stack_is_made_once(dev: Shop) -> None:
-    ended = dev.run("stack", "init", "dev")
+def test_init_rejects_existing_stack(dev: SampleProject) -> None:
+    result = dev.run("stack", "init", "dev")
 
-    assert (ended.code, ended.err) == (1, "error: stack 'dev' already exists\n")
+    assert (result.code, result.err) == (1, "error: stack 'dev' already exists\n")
 
 
 @pytest.mark.parametrize(
@@ -37,14 +37,14 @@ def test_a_stack_is_made_once(dev: Shop) -> None:
         ("cancel", "--yes"),
     ],
 )
-def test_a_stack_that_is_not_there_is_code_6(dev: Shop, argv: tuple[str, ...]) -> None:
-    ended = dev.run(*argv, "--stack", "nope")
+def test_missing_stack_exits_6(dev: SampleProject, argv: tuple[str, ...]) -> None:
+    result = dev.run(*argv, "--stack", "nope")
 
-    assert ended.code == 6
-    assert "no stack named 'nope' found" in ended.err
+    assert result.code == 6
+    assert "no stack named 'nope' found" in result.err
 
 
-def test_outputs_are_shown_masked_whole_or_one_by_one(deployed: Shop) -> None:
+def test_output_formats_mask_secrets(deployed: SampleProject) -> None:
     assert deployed.ok("stack", "output") == (
         "Current stack outputs (2):\n    OUTPUT    VALUE\n    first     first\n    password  [secret]\n"
     )
@@ -53,11 +53,11 @@ def test_outputs_are_shown_masked_whole_or_one_by_one(deployed: Shop) -> None:
     assert deployed.ok("outputs", "password", "--show-secrets") == "hunter2\n"
     assert deployed.ok("outputs", "--shell") == "first=first\npassword='[secret]'\n"
     assert json.loads(deployed.ok("outputs", "--json")) == {"first": "first", "password": "[secret]"}
-    ended = deployed.run("outputs", "nope")
-    assert (ended.code, ended.err) == (1, "error: current stack does not have output property 'nope'\n")
+    result = deployed.run("outputs", "nope")
+    assert (result.code, result.err) == (1, "error: current stack does not have output property 'nope'\n")
 
 
-def test_the_stack_is_shown_as_a_tree(deployed: Shop) -> None:
+def test_the_stack_is_shown_as_a_tree(deployed: SampleProject) -> None:
     assert (
         "Current stack resources (5):\n"
         "    TYPE                    NAME\n"
@@ -69,7 +69,7 @@ def test_the_stack_is_shown_as_a_tree(deployed: Shop) -> None:
     ) in deployed.ok("stack")
 
 
-def test_exported_stacks_can_be_imported_again(deployed: Shop, tmp_path: Path) -> None:
+def test_exported_stacks_can_be_imported_again(deployed: SampleProject, tmp_path: Path) -> None:
     path = tmp_path / "state.json"
     deployed.ok("stack", "export", "--file", str(path))
     deployed.ok("destroy", "--yes")
@@ -81,12 +81,12 @@ def test_exported_stacks_can_be_imported_again(deployed: Shop, tmp_path: Path) -
     )
 
 
-def test_an_export_holds_secrets_in_the_open_only_on_request(deployed: Shop) -> None:
+def test_export_reveals_secrets_only_on_request(deployed: SampleProject) -> None:
     assert "hunter2" not in deployed.ok("export")
     assert "hunter2" in deployed.ok("export", "--show-secrets")
 
 
-def test_import_refuses_files_that_are_no_deployment(dev: Shop) -> None:
+def test_import_rejects_invalid_file(dev: SampleProject) -> None:
     path = dev.write("state.json", "[]")
 
     assert dev.run("import", "--file", str(path)).code == 2
@@ -94,7 +94,7 @@ def test_import_refuses_files_that_are_no_deployment(dev: Shop) -> None:
     assert dev.run("import", "--file", str(path)).code == 2
 
 
-def test_a_rename_takes_file_and_selection_along(deployed: Shop) -> None:
+def test_rename_moves_file_and_selection(deployed: SampleProject) -> None:
     deployed.ok("stack", "rename", "prd")
 
     assert not deployed.stack_file.exists()
@@ -103,14 +103,14 @@ def test_a_rename_takes_file_and_selection_along(deployed: Shop) -> None:
     assert "urn:pulumi:prd::shop" in deployed.ok("export")
 
 
-def test_a_rename_overwrites_no_other_stacks_file(dev: Shop) -> None:
+def test_rename_does_not_overwrite_stack_file(dev: SampleProject) -> None:
     dev.write("Pulumi.prd.yaml", "config: {}\n")
 
     assert "already exists" in dev.run("stack", "rename", "prd").err
     assert dev.stack_file.exists()
 
 
-def test_a_stack_with_resources_is_removed_only_by_force(deployed: Shop) -> None:
+def test_removing_nonempty_stack_requires_force(deployed: SampleProject) -> None:
     assert "--yes" in deployed.run("stack", "rm", "dev").err
     assert deployed.run("stack", "rm", "dev", "--yes").code == 1
 
@@ -120,13 +120,13 @@ def test_a_stack_with_resources_is_removed_only_by_force(deployed: Shop) -> None
     assert deployed.run("stack").code == 6, "nor is it selected any more"
 
 
-def test_a_lock_is_reported_with_its_owner_and_broken_by_cancel(dev: Shop) -> None:
+def test_lock_is_reported_and_released_by_cancel(dev: SampleProject) -> None:
     backend = FileBackend(dev.env["PULUMI_BACKEND_URL"])
     with held(backend, StackRef("shop", "dev")):
-        ended = dev.run("up", "--yes", "--skip-preview")
-        assert ended.code == 1
-        assert "the stack is currently locked by 1 lock(s)" in ended.err
-        assert "created by" in ended.err
+        result = dev.run("up", "--yes", "--skip-preview")
+        assert result.code == 1
+        assert "the stack is currently locked by 1 lock(s)" in result.err
+        assert "created by" in result.err
         assert "in progress" in dev.ok("stack", "ls")
 
         assert "has been canceled!" in dev.ok("cancel", "dev")
@@ -134,14 +134,14 @@ def test_a_lock_is_reported_with_its_owner_and_broken_by_cancel(dev: Shop) -> No
         dev.ok("up", "--yes", "--skip-preview")
 
 
-def test_a_damaged_state_is_named_with_what_there_is_beside_it(deployed: Shop) -> None:
+def test_corrupt_state_error_points_to_backups(deployed: SampleProject) -> None:
     path = Path(deployed.env["PULUMI_BACKEND_URL"].removeprefix("file://"), ".pulumi/stacks/shop/dev.json")
     path.write_text("garbage")
 
     for argv in (("stack", "ls"), ("stack",), ("preview",), ("stack", "output"), ("destroy", "--yes")):
-        ended = deployed.run(*argv)
-        assert ended.code == 1
-        assert ended.err == (
+        result = deployed.run(*argv)
+        assert result.code == 1
+        assert result.err == (
             "error: stack shop/dev: the state is not valid JSON: Expecting value: line 1 column 1 (char 0) "
             f"(file file://{path}; the state before the last operation is in the .bak file next to it, "
             "and earlier states are in .pulumi/backups/shop/dev)\n"
@@ -150,29 +150,29 @@ def test_a_damaged_state_is_named_with_what_there_is_beside_it(deployed: Shop) -
     deployed.ok("preview")
 
 
-def test_an_import_without_a_deployment_leaves_the_state_alone(deployed: Shop, tmp_path: Path) -> None:
+def test_import_without_deployment_keeps_state(deployed: SampleProject, tmp_path: Path) -> None:
     before = deployed.ok("export")
     (tmp_path / "empty.json").write_text('{"version": 3}')
 
-    ended = deployed.run("stack", "import", "--file", str(tmp_path / "empty.json"))
+    result = deployed.run("stack", "import", "--file", str(tmp_path / "empty.json"))
 
-    assert (ended.code, ended.err) == (
+    assert (result.code, result.err) == (
         1,
         "error: the file has no deployment; use a file written by `stack export`\n",
     )
     assert deployed.ok("export") == before
 
 
-def test_files_that_cannot_be_opened_are_named(dev: Shop, tmp_path: Path) -> None:
+def test_reports_unreadable_files(dev: SampleProject, tmp_path: Path) -> None:
     missing = str(tmp_path / "missing" / "file.json")
     (tmp_path / "latin").write_bytes(b'"\xff"')
 
     for argv in (("import", "--file", missing), ("export", "--file", missing)):
-        ended = dev.run(*argv)
-        assert (ended.code, ended.err) == (
+        result = dev.run(*argv)
+        assert (result.code, result.err) == (
             1,
             f"error: cannot open or write {missing}: No such file or directory\n",
         )
-    ended = dev.run("import", "--file", str(tmp_path / "latin"))
-    assert ended.code == 2
-    assert ended.err.startswith("error: the deployment is not valid JSON: ")
+    result = dev.run("import", "--file", str(tmp_path / "latin"))
+    assert result.code == 2
+    assert result.err.startswith("error: the deployment is not valid JSON: ")

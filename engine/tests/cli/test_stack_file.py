@@ -1,11 +1,11 @@
-"""A stack's file: its layout and comments stay, and what it cannot say is refused."""
+"""Stack files keep their layout and comments, and unsupported settings are rejected."""
 
 import pytest
 
-from engine.tests.cli.conftest import SALT, Shop
+from engine.tests.cli.conftest import SALT, SampleProject
 
 
-def test_the_first_secret_of_a_file_leaves_its_comments(dev: Shop) -> None:
+def test_first_secret_preserves_comments(dev: SampleProject) -> None:
     written = "# ours\nconfig:\n  # shop:size: 3\n  shop:name: dev\n"
     dev.write("Pulumi.dev.yaml", written)
 
@@ -16,7 +16,7 @@ def test_the_first_secret_of_a_file_leaves_its_comments(dev: Shop) -> None:
     assert "\nencryptionsalt: v1:" in text
 
 
-def test_another_file_may_be_named(dev: Shop) -> None:
+def test_config_file_flag_selects_file(dev: SampleProject) -> None:
     dev.write("other.yaml", f"encryptionsalt: {SALT}\nconfig:\n  shop:size: '11'\n")
 
     assert dev.ok("config", "get", "size", "--config-file", "other.yaml") == "11\n"
@@ -31,10 +31,10 @@ def test_another_file_may_be_named(dev: Shop) -> None:
         ("config: {\n", "is not valid YAML"),
     ],
 )
-def test_a_file_that_cannot_be_honoured_is_refused(dev: Shop, text: str, message: str) -> None:
+def test_rejects_unsupported_stack_file(dev: SampleProject, text: str, message: str) -> None:
     dev.write("Pulumi.dev.yaml", text)
 
-    ended = dev.run("config")
+    result = dev.run("config")
 
-    assert ended.code == 2
-    assert message in ended.err
+    assert result.code == 2
+    assert message in result.err

@@ -1,4 +1,4 @@
-"""The command line as a process: on a terminal of its own, and without one."""
+"""Runs the CLI as a subprocess, with and without a terminal."""
 
 import fcntl
 import os
@@ -15,38 +15,37 @@ from pathlib import Path
 
 import pytest
 
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 pytestmark = pytest.mark.long
 
 ROOT = Path(__file__).parents[3]
 RUNNER = (sys.executable, "-m", "engine.tests.cli.runner")
-DEADLINE = 90.0
-"""Seconds after which a process that still runs has failed its test."""
+TIMEOUT_SECONDS = 90.0
 
 
-def environment(shop: Shop, **more: str) -> dict[str, str]:
+def environment(shop: SampleProject, **overrides: str) -> dict[str, str]:
     inherited = {key: value for key, value in os.environ.items() if key not in ("CI", "COLUMNS", "LINES")}
-    return {**inherited, **shop.env, "PYTHONPATH": str(ROOT), "TERM": "xterm", **more}
+    return {**inherited, **shop.env, "PYTHONPATH": str(ROOT), "TERM": "xterm", **overrides}
 
 
 class Screen:
-    """A process on a terminal: what it shows, and a keyboard."""
+    """A process on a pseudo-terminal."""
 
-    def __init__(self, shop: Shop, *argv: str, **env: str) -> None:
+    def __init__(self, shop: SampleProject, *argv: str, **env: str) -> None:
         self.shown = ""
         pid, self._terminal = pty.fork()
         if pid == 0:
             os.execvpe(RUNNER[0], [*RUNNER, *argv, "--cwd", str(shop.folder)], environment(shop, **env))
         self._pid = pid
         fcntl.ioctl(self._terminal, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 120, 0, 0))
-        self._deadline = time.monotonic() + DEADLINE
+        self._deadline = time.monotonic() + TIMEOUT_SECONDS
 
     def type(self, text: str) -> None:
         os.write(self._terminal, text.encode())
 
     def wait_for(self, text: str) -> None:
-        """Read on until the text is shown; what was read before it is gone."""
+        """Reads until the text appears, and discards the output up to it."""
         while text not in self.shown:
             assert self._read(), f"{text!r} never came, but: {self.shown}"
         self.shown = self.shown.split(text, 1)[1]
@@ -59,21 +58,21 @@ class Screen:
         return os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
 
     def _read(self) -> bool:
-        left = self._deadline - time.monotonic()
-        if left <= 0:
+        remaining = self._deadline - time.monotonic()
+        if remaining <= 0:
             os.kill(self._pid, signal.SIGKILL)
             raise AssertionError(f"it did not end in time; it showed: {self.shown}")
-        if not select.select([self._terminal], [], [], left)[0]:
+        if not select.select([self._terminal], [], [], remaining)[0]:
             return True
         try:
             data = os.read(self._terminal, 65536)
-        except OSError:  # how Linux tells that the other side has closed
+        except OSError:  # Linux reports a closed pty with an error
             return False
         self.shown += re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", data.decode()).replace("\r", "")
         return bool(data)
 
 
-def test_on_a_terminal_the_tree_is_shown_and_asked_about(dev: Shop) -> None:
+def test_terminal_shows_tree_and_prompts(dev: SampleProject) -> None:
     screen = Screen(dev, "up")
 
     screen.wait_for("Do you want to perform this update? (yes/no/details) [no]: ")
@@ -91,7 +90,7 @@ def test_on_a_terminal_the_tree_is_shown_and_asked_about(dev: Shop) -> None:
 
 
 @pytest.mark.parametrize("answer", ["no\n", "\n", "n\n"])
-def test_a_no_changes_nothing(dev: Shop, answer: str) -> None:
+def test_declining_changes_nothing(dev: SampleProject, answer: str) -> None:
     screen = Screen(dev, "up")
 
     screen.wait_for("[no]: ")
@@ -103,10 +102,10 @@ def test_a_no_changes_nothing(dev: Shop, answer: str) -> None:
     assert "Updating" not in screen.shown
 
 
-def test_an_interruption_is_told_in_the_live_view_and_a_second_one_ends_it(dev: Shop) -> None:
+def test_live_view_handles_two_interrupts(dev: SampleProject) -> None:
     screen = Screen(dev, "up", "--yes", "--skip-preview", HANG="first")
 
-    screen.wait_for("creating (1")  # a second: by then the provider is called
+    screen.wait_for("creating (1")  # after one second, the provider has been called
     screen.type("\x03")
     screen.wait_for("press ^C again")
     screen.type("\x03")
@@ -117,7 +116,7 @@ def test_an_interruption_is_told_in_the_live_view_and_a_second_one_ends_it(dev: 
     assert "Traceback" not in screen.shown
 
 
-def test_a_passphrase_is_asked_for_and_not_shown(dev: Shop) -> None:
+def test_passphrase_prompt_does_not_echo(dev: SampleProject) -> None:
     del dev.env["PULUMI_CONFIG_PASSPHRASE"]
     screen = Screen(dev, "config", "set", "--secret", "token", "x")
 
@@ -129,7 +128,7 @@ def test_a_passphrase_is_asked_for_and_not_shown(dev: Shop) -> None:
     assert "pw" not in screen.shown
 
 
-def test_removing_a_stack_wants_its_name_typed(dev: Shop) -> None:
+def test_stack_rm_requires_typing_name(dev: SampleProject) -> None:
     screen = Screen(dev, "stack", "rm")
 
     screen.wait_for("typing `dev`: ")
@@ -139,7 +138,7 @@ def test_removing_a_stack_wants_its_name_typed(dev: Shop) -> None:
     assert "dev" in dev.ok("stack", "ls")
 
 
-def run(shop: Shop, *argv: str, **env: str) -> "subprocess.CompletedProcess[str]":
+def run(shop: SampleProject, *argv: str, **env: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(
         argv,
         cwd=shop.folder,
@@ -151,14 +150,14 @@ def run(shop: Shop, *argv: str, **env: str) -> "subprocess.CompletedProcess[str]
     )
 
 
-def test_the_module_is_the_command(dev: Shop) -> None:
-    ended = run(dev, sys.executable, "-m", "engine", "stack", "ls")
+def test_runs_as_python_module(dev: SampleProject) -> None:
+    result = run(dev, sys.executable, "-m", "engine", "stack", "ls")
 
-    assert (ended.returncode, ended.stderr) == (0, "")
-    assert "dev*" in ended.stdout
+    assert (result.returncode, result.stderr) == (0, "")
+    assert "dev*" in result.stdout
 
 
-def test_a_reader_that_goes_away_does_not_cut_a_deployment_short(dev: Shop) -> None:
+def test_closed_stdout_does_not_abort_deployment(dev: SampleProject) -> None:
     many = "from engine.tests.fake import Thing\nfor n in range(200): Thing(f'thing-{n}')\n"
     dev.write("__main__.py", many)
     argv = [*RUNNER, "up", "--yes", "--skip-preview"]
@@ -176,15 +175,15 @@ def test_a_reader_that_goes_away_does_not_cut_a_deployment_short(dev: Shop) -> N
     assert dev.ok("export").count('"type": "fake:index:Thing"') == 200
 
 
-def test_texts_are_printed_to_the_letter(dev: Shop) -> None:
+def test_values_are_printed_verbatim(dev: SampleProject) -> None:
     dev.ok("config", "set", "odd", "a\tb :smile: [red]x[/red]")
 
-    ended = run(dev, sys.executable, "-m", "engine", "config", "get", "odd")
+    result = run(dev, sys.executable, "-m", "engine", "config", "get", "odd")
 
-    assert ended.stdout == "a\tb :smile: [red]x[/red]\n"
+    assert result.stdout == "a\tb :smile: [red]x[/red]\n"
 
 
-def test_a_log_has_no_colours_unless_asked_for(dev: Shop) -> None:
+def test_no_colour_without_terminal_by_default(dev: SampleProject) -> None:
     plain = run(dev, *RUNNER, "preview")
     coloured = run(dev, *RUNNER, "preview", "--color", "always")
 
@@ -193,10 +192,10 @@ def test_a_log_has_no_colours_unless_asked_for(dev: Shop) -> None:
     assert plain.returncode == coloured.returncode == 0
 
 
-def test_a_package_without_a_provider_is_refused_by_name(dev: Shop) -> None:
+def test_reports_package_without_provider(dev: SampleProject) -> None:
     dev.write("__main__.py", "import pulumi\npulumi.CustomResource('random:index:Id', 'id', {})\n")
 
-    ended = run(dev, sys.executable, "-m", "engine", "preview")
+    result = run(dev, sys.executable, "-m", "engine", "preview")
 
-    assert ended.returncode == 1
-    assert "no provider for package 'random'" in ended.stdout
+    assert result.returncode == 1
+    assert "no provider for package 'random'" in result.stdout

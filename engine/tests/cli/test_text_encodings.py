@@ -1,4 +1,4 @@
-"""Files of the command line as Windows' editors and shells save them."""
+"""The CLI reads files in the encodings that Windows editors and shells write."""
 
 import codecs
 import io
@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from engine.tests.cli.conftest import SALT, Shop
+from engine.tests.cli.conftest import SALT, SampleProject
 
 STACK = f'encryptionsalt: {SALT}\nconfig:\n  shop:town: "Köln"\n'
 SAVED = {
@@ -18,7 +18,7 @@ SAVED = {
 
 
 @pytest.mark.parametrize("saved", SAVED.values(), ids=[*SAVED])
-def test_a_stacks_file_is_read_however_it_was_saved_and_written_as_utf_8(dev: Shop, saved: bytes) -> None:
+def test_stack_file_is_rewritten_as_utf8(dev: SampleProject, saved: bytes) -> None:
     dev.stack_file.write_bytes(saved)
 
     assert dev.ok("config", "get", "town") == "Köln\n"
@@ -28,24 +28,24 @@ def test_a_stacks_file_is_read_however_it_was_saved_and_written_as_utf_8(dev: Sh
 
 
 @pytest.mark.parametrize("name", ["Pulumi.dev.yaml", "Pulumi.yaml"])
-def test_a_file_in_a_code_page_is_refused_by_its_name(dev: Shop, name: str) -> None:
+def test_rejects_legacy_code_page(dev: SampleProject, name: str) -> None:
     (dev.folder / name).write_bytes((dev.folder / name).read_bytes() + "# für Köln\n".encode("cp1252"))
 
-    ended = dev.run("config")
+    result = dev.run("config")
 
-    assert ended.code == 2
-    assert f"{dev.folder / name} is not UTF-8" in ended.err
-    assert "save it as UTF-8" in ended.err
+    assert result.code == 2
+    assert f"{dev.folder / name} is not UTF-8" in result.err
+    assert "save it as UTF-8" in result.err
 
 
-def test_standard_input_is_read_in_any_encoding(dev: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_standard_input_is_read_in_any_encoding(dev: SampleProject, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO("Köln\r\n".encode("utf-16"))))
     dev.ok("config", "set", "town")
 
     assert dev.ok("config", "get", "town") == "Köln\n"
 
 
-def test_an_exported_state_is_imported_however_it_was_saved(deployed: Shop) -> None:
+def test_imports_utf16_state(deployed: SampleProject) -> None:
     exported = deployed.ok("stack", "export")
     path = deployed.folder / "state.json"
     path.write_bytes(exported.encode("utf-16"))

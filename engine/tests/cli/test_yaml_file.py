@@ -1,4 +1,4 @@
-"""Project and stack files: what go-yaml would read, and what it would write."""
+"""Project and stack files are read and written as go-yaml does."""
 
 from typing import Any
 
@@ -27,13 +27,13 @@ from engine.cli.exit_codes import CliError
         pytest.param("08", 8.0, id="no octal digit"),
     ],
 )
-def test_scalars_mean_what_they_mean_to_pulumi(text: str, value: Any) -> None:
-    found = yaml_file.load(f"key: {text}\n", "here")["key"]
+def test_scalars_parse_like_pulumi(text: str, value: Any) -> None:
+    parsed = yaml_file.load(f"key: {text}\n", "here")["key"]
 
-    assert (found, type(found)) == (value, type(value))
+    assert (parsed, type(parsed)) == (value, type(value))
 
 
-def test_a_broken_file_is_named() -> None:
+def test_parse_error_names_file() -> None:
     with pytest.raises(CliError, match=r"Pulumi\.yaml is not valid YAML"):
         yaml_file.load("a: [", "Pulumi.yaml")
 
@@ -70,14 +70,14 @@ config:
 """
 
 
-def test_a_changed_value_leaves_every_comment_elsewhere() -> None:
+def test_edit_preserves_other_comments() -> None:
     document = yaml_file.load(COMMENTED, "here")
     document["config"]["shop:tree"]["a"] = 2
 
     assert yaml_file.update_document(COMMENTED, document) == COMMENTED.replace("a: 1 # one", "a: 2")
 
 
-def test_a_new_value_comes_last_and_a_removed_one_leaves_its_lines() -> None:
+def test_edit_appends_and_removes_keys() -> None:
     document = yaml_file.load(COMMENTED, "here")
     document["config"]["shop:new"] = {"x": "y"}
     del document["config"]["shop:size"]
@@ -87,7 +87,7 @@ def test_a_new_value_comes_last_and_a_removed_one_leaves_its_lines() -> None:
     ).replace("    b: [1, 2]\n", "    b: [1, 2]\n  shop:new:\n    x: y\n")
 
 
-def test_a_file_in_flow_style_is_written_anew() -> None:
+def test_flow_style_file_is_rewritten() -> None:
     assert yaml_file.update_document("{a: 1}", {"a": 2}) == "a: 2\n"
 
 
@@ -112,7 +112,7 @@ DOCUMENTS = st.dictionaries(st.text("abc", min_size=1, max_size=3), VALUES, min_
 
 
 @given(DOCUMENTS, DOCUMENTS)
-def test_an_edited_document_says_what_it_is_to_say(old: dict[str, Any], new: dict[str, Any]) -> None:
+def test_edited_document_round_trips(old: dict[str, Any], new: dict[str, Any]) -> None:
     text = yaml_file.dump(old)
 
     assert yaml_file.load(text, "old") == old
@@ -120,7 +120,7 @@ def test_an_edited_document_says_what_it_is_to_say(old: dict[str, Any], new: dic
 
 
 @given(DOCUMENTS)
-def test_yaml_means_the_same_to_other_readers(document: dict[str, Any]) -> None:
+def test_output_is_readable_by_pyyaml(document: dict[str, Any]) -> None:
     texts = {key: value for key, value in document.items() if isinstance(value, str)}
 
     assert yaml.safe_load(yaml_file.dump(texts)) == texts

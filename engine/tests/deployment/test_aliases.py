@@ -13,12 +13,12 @@ from tests import states
 Options = pulumi.ResourceOptions
 
 
-def one(opts: Options | None = None, **props: Any) -> Any:
+def single_resource(opts: Options | None = None, **props: Any) -> Any:
     """Return a program with one resource, `a`."""
     return lambda: Thing("a", opts, **props)
 
 
-def test_references_to_a_renamed_resource_are_rewritten_even_if_the_run_fails(
+def test_failed_run_still_rewrites_aliased_references(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def before() -> None:
@@ -43,20 +43,18 @@ def test_an_alias_is_claimed_once(engine: Engine, stack: StackRef, world: World)
         Thing("x", Options(aliases=[pulumi.Alias(name="a")]))
         Thing("y", Options(aliases=[pulumi.Alias(name="a")]))
 
-    engine.up(stack, one())
+    engine.up(stack, single_resource())
 
     assert engine.up(stack, program).changes == {"same": 2, "create": 1}
     assert len(world.resources) == 2
     assert world.names("delete") == []
 
 
-def test_a_resource_that_had_no_parent_is_found_by_an_alias_that_says_so(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_alias_matches_resource_without_parent(engine: Engine, stack: StackRef, world: World) -> None:
     def moved() -> None:
         Thing("a", Options(parent=Group("g"), aliases=[pulumi.Alias(parent=pulumi.ROOT_STACK_RESOURCE)]))
 
-    engine.up(stack, one())
+    engine.up(stack, single_resource())
 
     assert engine.up(stack, moved).changes == {"same": 2, "create": 1}
 
@@ -64,10 +62,8 @@ def test_a_resource_that_had_no_parent_is_found_by_an_alias_that_says_so(
 Options = pulumi.ResourceOptions
 
 
-def test_a_resource_renamed_and_replaced_deleting_first_keeps_its_dependents_references(
-    engine: Engine, root: Path, stack: StackRef
-) -> None:
-    """Found by the model: what was not registered yet still named the old URN, which was gone."""
+def test_renamed_delete_before_replace_keeps_references(engine: Engine, root: Path, stack: StackRef) -> None:
+    """Regression from the model test: unregistered dependents still referred to the deleted URN."""
 
     def program(name: str, first: int) -> Any:
         def run() -> None:
@@ -84,10 +80,8 @@ def test_a_resource_renamed_and_replaced_deleting_first_keeps_its_dependents_ref
     assert "base" not in states.names(root, stack)
 
 
-def test_the_old_half_of_a_replaced_provider_is_still_found_when_the_new_one_is_renamed(
-    engine: Engine, root: Path, stack: StackRef, world: World
-) -> None:
-    """Found by the model: what waits for its deletion named the new provider by the old one's id."""
+def test_replaced_provider_survives_rename(engine: Engine, root: Path, stack: StackRef, world: World) -> None:
+    """Regression from the model test: a pending delete combined the new provider's URN and old ID."""
 
     def program(name: str, region: str, **props: Any) -> Any:
         def run() -> None:
@@ -100,7 +94,7 @@ def test_the_old_half_of_a_replaced_provider_is_still_found_when_the_new_one_is_
     world.fail("delete", "thing")
     with pytest.raises(UpdateFailed, match="it broke"):
         engine.up(stack, program("cloud", "west"))
-    world.heal()
+    world.clear_faults()
 
     engine.up(stack, program("renamed", "west"))
 

@@ -10,10 +10,10 @@ from engine import Engine, Options, StackRef, UpdateFailed
 from engine.tests.fake import Group, Thing, World
 from tests import states
 
-GO_ON = Options(continue_on_error=True)
+CONTINUE_ON_ERROR = Options(continue_on_error=True)
 
 
-def test_independent_resources_are_made_and_dependents_left_out(
+def test_creates_independent_resources_and_skips_dependents(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.fail("create", "a")
@@ -27,14 +27,14 @@ def test_independent_resources_are_made_and_dependents_left_out(
         Thing("free")
 
     with pytest.raises(UpdateFailed) as failure:
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     assert failure.value.diagnostics == ("urn:pulumi:dev::proj::fake:index:Thing::a: it broke",)
     assert sorted(world.names("create")) == ["a", "free"]
     assert states.names(root, stack) == ["proj-dev", "default", "free"]
     states.assert_sound(root, stack)
 
-    world.heal()
+    world.clear_faults()
     assert engine.up(stack, program).changes == {"same": 2, "create": 5}
 
 
@@ -47,12 +47,12 @@ def test_every_failure_is_reported(engine: Engine, stack: StackRef, world: World
         Thing("b")
 
     with pytest.raises(UpdateFailed) as failure:
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     assert sorted(text.rsplit(": ", 1)[-1] for text in failure.value.diagnostics) == ["first", "second"]
 
 
-def test_deletes_run_except_for_what_failed_steps_need(
+def test_deletes_skip_dependencies_of_failed_steps(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program(version: int) -> Any:
@@ -68,16 +68,16 @@ def test_deletes_run_except_for_what_failed_steps_need(
     world.fail("update", "a")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program(2), options=GO_ON)
+        engine.up(stack, program(2), options=CONTINUE_ON_ERROR)
 
     assert world.names("delete") == ["unneeded"]
     assert sorted(states.names(root, stack)) == ["a", "default", "needed", "proj-dev"]
     states.assert_sound(root, stack)
-    world.heal()
+    world.clear_faults()
     assert engine.up(stack, program(2)).changes == {"same": 1, "update": 1, "delete": 1}
 
 
-def test_dependents_that_were_left_out_keep_their_record(
+def test_skipped_dependents_keep_their_state(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program(size: int) -> Any:
@@ -92,13 +92,13 @@ def test_dependents_that_were_left_out_keep_their_record(
     world.fail("update", "a")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program(2), options=GO_ON)
+        engine.up(stack, program(2), options=CONTINUE_ON_ERROR)
 
     assert world.names("update") == ["a"]
     assert states.named(root, stack, "b") == before
 
 
-def test_a_failed_replacement_keeps_the_old_resource_and_its_dependents(
+def test_failed_replacement_keeps_old_resource(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program(size: int) -> Any:
@@ -113,7 +113,7 @@ def test_a_failed_replacement_keeps_the_old_resource_and_its_dependents(
     world.fail("create", "a")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program(2), options=GO_ON)
+        engine.up(stack, program(2), options=CONTINUE_ON_ERROR)
 
     assert world.names("delete") == []
     assert states.named(root, stack, "a")["inputs"] == {"forced": 1}
@@ -121,7 +121,7 @@ def test_a_failed_replacement_keeps_the_old_resource_and_its_dependents(
     states.assert_sound(root, stack)
 
 
-def test_unknown_stack_outputs_are_stored_as_unknown_over_the_old_ones(
+def test_unknown_outputs_are_stored_as_unknown(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.fail("create", "a")
@@ -131,15 +131,13 @@ def test_unknown_stack_outputs_are_stored_as_unknown_over_the_old_ones(
         pulumi.export("plain", 1)
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     outputs = states.named(root, stack, "proj-dev")["outputs"]
     assert outputs == {"id": "04da6b54-80e4-46f7-96ec-b56ff0331ba9", "plain": 1}
 
 
-def test_the_id_of_a_resource_whose_update_failed_stays_known(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_id_stays_known_after_failed_update(engine: Engine, stack: StackRef, world: World) -> None:
     def program(size: int) -> Any:
         return lambda: pulumi.export("id", Thing("a", size=size).id)
 
@@ -147,12 +145,12 @@ def test_the_id_of_a_resource_whose_update_failed_stays_known(
     world.fail("update", "a")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program(2), options=GO_ON)
+        engine.up(stack, program(2), options=CONTINUE_ON_ERROR)
 
     assert engine.outputs(stack).values == {"id": "a-1"}
 
 
-def test_a_component_around_a_failed_resource_is_recorded(
+def test_parent_of_failed_resource_is_recorded(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.fail("create", "a")
@@ -163,13 +161,13 @@ def test_a_component_around_a_failed_resource_is_recorded(
         Group("late", props={"of": a.id})
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     assert states.names(root, stack) == ["proj-dev", "g", "default"]
 
 
-def test_no_provider_sees_values_of_what_failed(engine: Engine, stack: StackRef, world: World) -> None:
-    """An output that lost its dependencies on the way is unknown all the same."""
+def test_unknown_values_never_reach_provider(engine: Engine, stack: StackRef, world: World) -> None:
+    """An output that has lost its dependencies is still unknown."""
     world.fail("create", "a")
 
     def program() -> None:
@@ -180,38 +178,36 @@ def test_no_provider_sees_values_of_what_failed(engine: Engine, stack: StackRef,
         Thing("a").urn.apply(lambda _: Thing("b", of=unknown) and None)
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     assert world.names("create") == ["a"]
     assert "b" not in world.names("check")
 
 
-def test_a_failed_read_leaves_its_dependents_out(engine: Engine, stack: StackRef, world: World) -> None:
+def test_failed_read_skips_dependents(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         found = Thing("found", pulumi.ResourceOptions(id="nothing"))
         Thing("b", of=found.name)
         Thing("free")
 
     with pytest.raises(UpdateFailed, match="nothing"):
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     assert world.names("create") == ["free"]
 
 
-def test_refused_inputs_stop_the_operation_all_the_same(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_invalid_inputs_still_stop_operation(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         bad = Thing("bad", invalid=True)
         Thing("b", pulumi.ResourceOptions(depends_on=[bad]))
 
     with pytest.raises(UpdateFailed, match="not allowed"):
-        engine.up(stack, program, options=GO_ON)
+        engine.up(stack, program, options=CONTINUE_ON_ERROR)
 
     assert world.names("create") == []
 
 
-def test_a_destroy_goes_on_with_what_does_not_hold_the_failed_one(
+def test_destroy_continues_with_unrelated_resources(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program() -> None:
@@ -224,23 +220,23 @@ def test_a_destroy_goes_on_with_what_does_not_hold_the_failed_one(
     world.fail("delete", "user")
 
     with pytest.raises(UpdateFailed):
-        engine.destroy(stack, options=GO_ON)
+        engine.destroy(stack, options=CONTINUE_ON_ERROR)
 
     assert states.names(root, stack) == ["proj-dev", "default", "base", "user"]
 
 
-def test_a_preview_goes_on_too(engine: Engine, stack: StackRef, world: World) -> None:
+def test_preview_continues_on_error(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         Thing("found", pulumi.ResourceOptions(id="nothing"))
         Thing("free")
 
     with pytest.raises(UpdateFailed):
-        engine.preview(stack, program, options=GO_ON)
+        engine.preview(stack, program, options=CONTINUE_ON_ERROR)
 
     assert world.names("check") == ["free"]
 
 
-def test_resources_that_only_outputs_of_the_failed_one_register_are_not_deleted(
+def test_keeps_resources_registered_in_skipped_apply(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program(size: int) -> Any:
@@ -254,9 +250,9 @@ def test_resources_that_only_outputs_of_the_failed_one_register_are_not_deleted(
     world.fail("update", "a")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, program(2), options=GO_ON)
+        engine.up(stack, program(2), options=CONTINUE_ON_ERROR)
 
     assert world.names("delete") == []
     states.assert_sound(root, stack)
-    world.heal()
+    world.clear_faults()
     assert engine.up(stack, program(2)).changes == {"same": 2, "update": 1}

@@ -1,4 +1,4 @@
-"""Which provider carries out a resource's calls, what it is called, and what its parent hands down."""
+"""Naming, configuration and disabling of default providers."""
 
 from pathlib import Path
 from typing import Any
@@ -26,23 +26,19 @@ from tests import states
         ("", "https://example.com/a?b=c/", "default_https_/example.com/a_b_c"),
     ],
 )
-def test_default_providers_are_called_what_pulumi_calls_them(version: str, url: str, name: str) -> None:
+def test_default_provider_names_match_pulumi(version: str, url: str, name: str) -> None:
     assert default_provider(Package.of("fake", version, url), {}, ()).name == name
 
 
 @pytest.mark.parametrize("version", ["1.2", "v1.2.3", "01.2.3", "1.2.3-", "latest"])
-def test_a_version_that_is_none_is_refused(
-    engine: Engine, stack: StackRef, world: World, version: str
-) -> None:
+def test_rejects_invalid_version(engine: Engine, stack: StackRef, world: World, version: str) -> None:
     with pytest.raises(UpdateFailed, match=f"'{version}' is not a valid version of package 'fake'"):
         engine.up(stack, lambda: Thing("a", Options(version=version)))
 
     assert world.resources == {}
 
 
-def test_a_package_that_was_registered_is_used_by_its_reference(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_uses_registered_package_reference(engine: Engine, stack: StackRef, root: Path) -> None:
     async def package() -> str:
         request = resource_pb2.RegisterPackageRequest(name="fake", version="2.0.0")
         return str(get_monitor().RegisterPackage(request).ref)  # type: ignore[union-attr]
@@ -74,7 +70,7 @@ def test_default_providers_can_be_disabled(
     ("key", "remedy"),
     [("pulumi:autonaming", "set resource names explicitly in the program"), ("pulumi:colour", "remove it")],
 )
-def test_keys_of_pulumis_own_that_are_not_served_are_refused(
+def test_rejects_unsupported_pulumi_keys(
     engine: Engine, stack: StackRef, world: World, key: str, remedy: str
 ) -> None:
     engine.up(stack, lambda: Thing("a"), config={"pulumi:tags": '{"team": "a"}'})
@@ -87,7 +83,7 @@ def test_keys_of_pulumis_own_that_are_not_served_are_refused(
     engine.destroy(stack, config={key: "{}"})
 
 
-def test_disabled_default_providers_are_a_list(engine: Engine, stack: StackRef) -> None:
+def test_disable_default_providers_requires_list(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match="expected a JSON list of package names"):
         engine.up(stack, lambda: Thing("a"), config={"pulumi:disable-default-providers": "fake"})
 
@@ -98,7 +94,7 @@ def test_the_built_in_provider_cannot_be_disabled(engine: Engine, stack: StackRe
     assert engine.up(stack, lambda: pulumi.Stash("s", input=1), config=config).changes == {"create": 2}
 
 
-def one(name: str = "a", opts: Options | None = None, **props: Any) -> Any:
+def single_resource(name: str = "a", opts: Options | None = None, **props: Any) -> Any:
     """Return a program with one resource."""
 
     def program() -> None:
@@ -107,24 +103,20 @@ def one(name: str = "a", opts: Options | None = None, **props: Any) -> Any:
     return program
 
 
-def test_configuration_of_a_package_reaches_its_default_provider(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
-    engine.up(stack, one(), config={"fake:zone": "z1", "proj:other": "x"})
+def test_package_config_reaches_default_provider(engine: Engine, stack: StackRef, world: World) -> None:
+    engine.up(stack, single_resource(), config={"fake:zone": "z1", "proj:other": "x"})
 
     assert world.configs == [{"zone": "z1"}]
 
 
-def test_a_versioned_package_gets_a_default_provider_of_its_own(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
-    engine.up(stack, one(opts=Options(version="1.0.0-alpha.1+b1")))
+def test_each_version_gets_its_own_provider(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, single_resource(opts=Options(version="1.0.0-alpha.1+b1")))
 
     provider = states.resources(root, stack)[1]
     assert provider["urn"].endswith("::pulumi:providers:fake::default_1_0_0_alpha_1_b1")
     assert provider["inputs"] == {"version": "1.0.0-alpha.1+b1", "__internal": {}}
     assert provider["outputs"] == {"version": "1.0.0-alpha.1+b1"}
 
-    result = engine.up(stack, one(opts=Options(version="1.1.0")))
+    result = engine.up(stack, single_resource(opts=Options(version="1.1.0")))
     assert result.changes == {"same": 2}
     assert states.named(root, stack, "a")["provider"].split("::")[-2] == "default_1_1_0"

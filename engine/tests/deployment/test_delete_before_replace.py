@@ -1,4 +1,4 @@
-"""Deleting before creating, while the program goes on registering the dependents that would go along."""
+"""Delete-before-replace while the program is still registering dependents."""
 
 import asyncio
 import threading
@@ -11,13 +11,12 @@ from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
 
 
-def recorded(engine: Engine, stack: StackRef) -> set[str]:
-    """Return the ids of the recorded things."""
+def recorded_ids(engine: Engine, stack: StackRef) -> set[str]:
     return {record.id for record in engine.resources(stack) if record.type == "fake:index:Thing"}
 
 
 @pytest.mark.parametrize("new_name", ["b", "renamed"])
-def test_a_dependent_that_registers_while_others_are_asked_is_not_deleted_from_under_it(
+def test_dependent_registered_during_diff_is_kept(
     engine: Engine, stack: StackRef, world: World, new_name: str
 ) -> None:
     def before() -> None:
@@ -32,24 +31,24 @@ def test_a_dependent_that_registers_while_others_are_asked_is_not_deleted_from_u
         Thing("c", forced=a.answer)
 
         async def register_b() -> Any:
-            while not asked.is_set():
+            while not diff_started.is_set():
                 await asyncio.sleep(0.01)
-            b = Thing(new_name, opts, forced="42")  # it needs `a` no more, and is what it was
-            b.urn.apply(lambda _: go_on.set())
+            b = Thing(new_name, opts, forced="42")  # unchanged, and no longer depends on `a`
+            b.urn.apply(lambda _: resume.set())
             return True
 
         pulumi.export("done", pulumi.Output.from_input(register_b()))
 
     engine.up(stack, before)
-    asked, go_on = world.hang("diff", "c")
+    diff_started, resume = world.hang("diff", "c")
 
     engine.up(stack, after)
 
-    assert recorded(engine, stack) == set(world.resources)
+    assert recorded_ids(engine, stack) == set(world.resources)
     assert "b" not in world.names("delete")
 
 
-def test_a_dependent_that_registers_while_it_is_deleted_is_created_anew(
+def test_dependent_registered_during_delete_is_recreated(
     engine: Engine, stack: StackRef, world: World
 ) -> None:
     def before() -> None:
@@ -63,23 +62,21 @@ def test_a_dependent_that_registers_while_it_is_deleted_is_created_anew(
             while not deleting.is_set():
                 await asyncio.sleep(0.01)
             Thing("b", forced="42")
-            asyncio.get_running_loop().call_later(0.2, go_on.set)
+            asyncio.get_running_loop().call_later(0.2, resume.set)
             return True
 
         pulumi.export("done", pulumi.Output.from_input(register_b()))
 
     engine.up(stack, before)
-    deleting, go_on = world.hang("delete", "b")
+    deleting, resume = world.hang("delete", "b")
 
     engine.up(stack, after)
 
-    assert recorded(engine, stack) == set(world.resources)
+    assert recorded_ids(engine, stack) == set(world.resources)
     assert world.names("create").count("b") == 2
 
 
-def test_a_dependent_of_two_replaced_resources_is_deleted_once_and_before_both(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_shared_dependent_is_deleted_once_and_first(engine: Engine, stack: StackRef, world: World) -> None:
     def program(version: int) -> Any:
         def run() -> None:
             a = Thing("a", first=version, computed=True)
@@ -89,8 +86,8 @@ def test_a_dependent_of_two_replaced_resources_is_deleted_once_and_before_both(
         return run
 
     engine.up(stack, program(1))
-    deleting, go_on = world.hang("delete", "c")
-    timer = threading.Timer(0.3, go_on.set)
+    deleting, resume = world.hang("delete", "c")
+    timer = threading.Timer(0.3, resume.set)
     timer.start()
 
     engine.up(stack, program(2))
@@ -99,7 +96,7 @@ def test_a_dependent_of_two_replaced_resources_is_deleted_once_and_before_both(
     assert deleting.is_set()
     assert world.names("delete")[0] == "c"
     assert sorted(world.names("delete")) == ["a", "b", "c"]
-    assert recorded(engine, stack) == set(world.resources)
+    assert recorded_ids(engine, stack) == set(world.resources)
 
 
 Options = pulumi.ResourceOptions

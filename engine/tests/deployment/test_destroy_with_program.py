@@ -1,4 +1,4 @@
-"""A destroy that runs the program first: it makes nothing, but says how its resources are to be deleted."""
+"""A destroy that runs the program first to get current options and hooks, creating nothing."""
 
 from pathlib import Path
 from typing import Any
@@ -24,7 +24,7 @@ def program(size: int, *, more: bool = False) -> Any:
     return run
 
 
-def test_destroy_with_the_program_deletes_everything_and_creates_nothing(
+def test_deletes_everything_and_creates_nothing(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, program(1))
@@ -38,7 +38,7 @@ def test_destroy_with_the_program_deletes_everything_and_creates_nothing(
     assert states.resources(root, stack) == []
 
 
-def test_destroy_with_the_program_deletes_also_what_the_program_has_dropped(
+def test_deletes_resources_missing_from_program(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def more() -> None:
@@ -52,8 +52,8 @@ def test_destroy_with_the_program_deletes_also_what_the_program_has_dropped(
     assert sorted(world.names("delete")) == ["child", "old"]
 
 
-def test_options_of_the_program_count(engine: Engine, stack: StackRef, world: World) -> None:
-    """The recorded protection is gone from the program."""
+def test_uses_current_resource_options(engine: Engine, stack: StackRef, world: World) -> None:
+    """The state marks the resource as protected, but the program no longer does."""
     engine.up(stack, lambda: Thing("a", pulumi.ResourceOptions(protect=True)))
     with pytest.raises(UpdateFailed, match="protected"):
         engine.destroy(stack)
@@ -63,9 +63,7 @@ def test_options_of_the_program_count(engine: Engine, stack: StackRef, world: Wo
     assert world.resources == {}
 
 
-def test_deletes_use_the_provider_as_the_program_configures_it(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_uses_current_provider_configuration(engine: Engine, stack: StackRef, world: World) -> None:
     def with_token(token: str) -> Any:
         return lambda: Thing("a", pulumi.ResourceOptions(provider=FakeCloud("cloud", token=token)))
 
@@ -94,9 +92,7 @@ def test_destroy_deletes_nothing_if_the_program_fails(
     assert engine.up(stack, program(1)).changes == {"same": 3}
 
 
-def test_targets_limit_what_a_destroy_with_program_deletes(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_targets_limit_deletions(engine: Engine, stack: StackRef, world: World) -> None:
     def both() -> None:
         Thing("a")
         Thing("b")
@@ -110,7 +106,7 @@ def test_targets_limit_what_a_destroy_with_program_deletes(
     assert world.names("delete") == ["a"]
 
 
-def test_delete_hooks_run_if_the_program_does(engine: Engine, stack: StackRef, world: World) -> None:
+def test_delete_hooks_require_program(engine: Engine, stack: StackRef, world: World) -> None:
     called: list[str] = []
 
     def hooked() -> None:
@@ -132,7 +128,7 @@ def test_delete_hooks_run_if_the_program_does(engine: Engine, stack: StackRef, w
     assert world.resources == {}
 
 
-def test_resources_that_were_only_read_are_not_deleted_by_a_destroy_with_the_program(
+def test_does_not_delete_external_resources(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.resources["theirs"] = {"name": "a"}

@@ -1,4 +1,4 @@
-"""When something fails: what is kept, what is reported, and that the next update carries on."""
+"""State, diagnostics and recovery after a failed step."""
 
 import threading
 from pathlib import Path
@@ -25,7 +25,7 @@ def things(**named: Properties) -> Any:
     return program
 
 
-def test_a_failed_create_leaves_no_entry_and_the_next_update_creates(
+def test_failed_create_is_retried_by_next_update(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.fail("create", "a", "quota exceeded")
@@ -37,18 +37,18 @@ def test_a_failed_create_leaves_no_entry_and_the_next_update_creates(
     assert states.names(root, stack) == ["proj-dev", "default"]
     assert "pending_operations" not in states.latest(root, stack)
 
-    world.heal()
+    world.clear_faults()
     assert engine.up(stack, things(a={})).changes == {"same": 1, "create": 1}
 
 
-def test_steps_that_run_when_another_fails_end_and_are_recorded(
+def test_running_steps_finish_after_failure(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
-    started, go_on = world.hang("create", "slow")
+    started, resume = world.hang("create", "slow")
 
     def broken(_: str, __: Properties) -> None:
         assert started.wait(20)
-        threading.Timer(0.05, go_on.set).start()
+        threading.Timer(0.05, resume.set).start()
         raise RuntimeError("the wire was cut")
 
     world.faults["create", "broken"] = broken
@@ -82,12 +82,12 @@ def test_no_deletes_after_a_failure(engine: Engine, stack: StackRef, world: Worl
     assert world.names("delete") == []
 
 
-def test_a_provider_that_raises_anything_leaves_its_call_pending(
+def test_unexpected_error_leaves_pending_operation(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
-    """Nobody knows whether the resource exists.
+    """The resource may or may not exist.
 
-    The next run warns, goes on, and the note stays until cleared.
+    The next run warns and continues. The pending operation stays until it is cleared.
     """
 
     def explode(_: str, __: Properties) -> None:
@@ -100,7 +100,7 @@ def test_a_provider_that_raises_anything_leaves_its_call_pending(
     assert (pending["type"], pending["resource"]["urn"].split("::")[-1]) == ("creating", "a")
     assert "id" not in pending["resource"]
 
-    world.heal()
+    world.clear_faults()
     events: list[dict[str, Any]] = []
     engine.up(stack, things(a={}), on_event=events.append)
     warnings = [event["diagnosticEvent"]["message"] for event in events if "diagnosticEvent" in event]
@@ -113,9 +113,7 @@ def test_a_provider_that_raises_anything_leaves_its_call_pending(
     assert "pending_operations" not in states.latest(root, stack)
 
 
-def test_refused_inputs_are_reported_property_by_property(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_invalid_inputs_are_reported_per_property(engine: Engine, stack: StackRef, world: World) -> None:
     with pytest.raises(UpdateFailed) as failure:
         engine.up(stack, things(a={"invalid": 1}))
 
@@ -124,7 +122,7 @@ def test_refused_inputs_are_reported_property_by_property(
     assert world.names("create") == []
 
 
-def test_the_old_half_of_a_replacement_is_retried_until_it_is_gone(
+def test_retries_deleting_replaced_resource(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a={"forced": 1}))
@@ -133,10 +131,10 @@ def test_the_old_half_of_a_replacement_is_retried_until_it_is_gone(
         with pytest.raises(UpdateFailed):
             engine.up(stack, things(a={"forced": 2}))
         states.assert_sound(root, stack)
-        [left] = [item for item in states.resources(root, stack) if item.get("delete")]
-        assert left["id"] == "a-1"
+        [pending_delete] = [item for item in states.resources(root, stack) if item.get("delete")]
+        assert pending_delete["id"] == "a-1"
 
-    world.heal()
+    world.clear_faults()
     result = engine.up(stack, things(a={"forced": 2}))
 
     assert result.changes == {"same": 2}
@@ -144,7 +142,7 @@ def test_the_old_half_of_a_replacement_is_retried_until_it_is_gone(
     assert not any(item.get("delete") for item in states.resources(root, stack))
 
 
-def test_a_resource_deleted_first_waits_for_its_creation(
+def test_pending_replacement_is_created_later(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a={"first": 1}))
@@ -154,7 +152,7 @@ def test_a_resource_deleted_first_waits_for_its_creation(
     assert states.named(root, stack, "a")["pendingReplacement"] is True
     assert world.resources == {}
 
-    world.heal()
+    world.clear_faults()
     world.calls.clear()
     engine.up(stack, things(a={"first": 2}))
 
@@ -163,7 +161,7 @@ def test_a_resource_deleted_first_waits_for_its_creation(
     assert "pendingReplacement" not in states.named(root, stack, "a")
 
 
-def test_a_resource_that_waits_for_its_creation_is_dropped_when_no_longer_wanted(
+def test_pending_replacement_is_dropped_when_removed(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a={"first": 1}))
@@ -178,9 +176,7 @@ def test_a_resource_that_waits_for_its_creation_is_dropped_when_no_longer_wanted
     assert states.names(root, stack) == ["proj-dev"]
 
 
-def test_a_failed_deletion_keeps_what_the_resource_needs(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_failed_delete_keeps_dependencies(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     def program() -> None:
         base = Thing("base", Options(provider=FakeCloud("cloud")))
         Thing("leaf", Options(provider=base._provider), of=base.id)
@@ -194,12 +190,12 @@ def test_a_failed_deletion_keeps_what_the_resource_needs(
 
     assert {"proj-dev", "cloud", "base", "leaf"} <= set(states.names(root, stack))
     states.assert_sound(root, stack)
-    world.heal()
+    world.clear_faults()
     engine.destroy(stack)
     assert world.resources == {}
 
 
-def test_an_update_without_an_answer_is_undone_by_who_goes_back_to_the_old_program(
+def test_rollback_reverts_update_with_unknown_outcome(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, lambda: Thing("a", size=1))
@@ -211,7 +207,7 @@ def test_an_update_without_an_answer_is_undone_by_who_goes_back_to_the_old_progr
     world.faults["update", "a"] = take_effect
     with pytest.raises(UpdateFailed, match="no answer"):
         engine.up(stack, lambda: Thing("a", size=2))
-    world.heal()
+    world.clear_faults()
 
     assert engine.up(stack, lambda: Thing("a", size=1)).changes == {"same": 1, "update": 1}
     assert world.named("a")["size"] == 1

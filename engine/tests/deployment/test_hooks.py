@@ -1,4 +1,4 @@
-"""Hooks run before and after a resource's steps, and decide on another try."""
+"""Lifecycle hooks run around a resource's steps, and error hooks decide on retries."""
 
 import asyncio
 import json
@@ -15,7 +15,14 @@ from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Group, Thing, World
 from tests import states
 
-MOMENTS = ("before_create", "after_create", "before_update", "after_update", "before_delete", "after_delete")
+HOOK_POINTS = (
+    "before_create",
+    "after_create",
+    "before_update",
+    "after_update",
+    "before_delete",
+    "after_delete",
+)
 
 
 class Log:
@@ -38,7 +45,7 @@ class Log:
         return ResourceHook(name, function, pulumi.ResourceHookOptions(**options))
 
     def all(self, **options: Any) -> ResourceHookBinding:
-        return ResourceHookBinding(**{moment: [self.hook(moment, **options)] for moment in MOMENTS})
+        return ResourceHookBinding(**{moment: [self.hook(moment, **options)] for moment in HOOK_POINTS})
 
 
 @pytest.fixture
@@ -76,15 +83,15 @@ def test_hooks_run_around_creation_update_and_deletion(
     assert world.resources == {}
 
 
-def test_hooks_are_told_what_changes(engine: Engine, stack: StackRef, log: Log) -> None:
+def test_hooks_receive_old_and_new_values(engine: Engine, stack: StackRef, log: Log) -> None:
     engine.up(stack, hooked(log, size=1))
     engine.up(stack, hooked(log, size=2))
 
-    def told(args: ResourceHookArgs) -> tuple[Any, ...]:
+    def values_of(args: ResourceHookArgs) -> tuple[Any, ...]:
         return (args.old_inputs, args.new_inputs, args.old_outputs, args.new_outputs)
 
     created, updated = {"size": 1, "name": "a"}, {"size": 2, "name": "a"}
-    assert [told(args) for _, args in log.calls] == [
+    assert [values_of(args) for _, args in log.calls] == [
         (None, {"size": 1}, None, None),
         (None, {"size": 1}, None, created),
         ({"size": 1}, {"size": 2}, created, None),
@@ -100,7 +107,7 @@ def test_hooks_are_told_what_changes(engine: Engine, stack: StackRef, log: Log) 
     assert log.calls[0][1].id == ""
 
 
-def test_secret_inputs_are_secret_outputs_to_a_hook(engine: Engine, stack: StackRef) -> None:
+def test_hook_receives_secret_inputs_as_secrets(engine: Engine, stack: StackRef) -> None:
     seen: list[tuple[Any, bool]] = []
 
     async def hook(args: ResourceHookArgs) -> None:
@@ -116,9 +123,7 @@ def test_secret_inputs_are_secret_outputs_to_a_hook(engine: Engine, stack: Stack
     assert seen == [("k3y", True)]
 
 
-def test_the_state_records_the_names_in_version_4(
-    engine: Engine, stack: StackRef, root: Path, log: Log
-) -> None:
+def test_state_v4_records_hook_names(engine: Engine, stack: StackRef, root: Path, log: Log) -> None:
     binding = lambda: ResourceHookBinding(after_create=[log.hook("told")])  # noqa: E731
     engine.up(stack, lambda: Thing("a", Options(hooks=binding())))
 
@@ -152,7 +157,7 @@ def test_a_replacement_creates_and_deletes(engine: Engine, stack: StackRef, log:
 
 
 @pytest.mark.parametrize(("on_dry_run", "expected"), [(False, []), (True, ["before_create", "after_create"])])
-def test_a_preview_runs_only_hooks_for_dry_runs(
+def test_preview_runs_only_dry_run_hooks(
     engine: Engine, stack: StackRef, log: Log, on_dry_run: bool, expected: list[str]
 ) -> None:
     engine.preview(stack, lambda: Thing("a", Options(hooks=log.all(on_dry_run=on_dry_run))))
@@ -160,7 +165,7 @@ def test_a_preview_runs_only_hooks_for_dry_runs(
     assert log.names == expected
 
 
-def test_a_failing_hook_before_a_step_prevents_it(
+def test_failing_before_hook_prevents_step(
     engine: Engine, stack: StackRef, world: World, root: Path, log: Log
 ) -> None:
     log.failing.add("before_create")
@@ -172,7 +177,7 @@ def test_a_failing_hook_before_a_step_prevents_it(
     assert states.names(root, stack) == ["proj-dev", "default"]
 
 
-def test_a_failing_hook_after_a_step_fails_the_run_and_keeps_the_result(
+def test_failing_after_hook_keeps_result(
     engine: Engine, stack: StackRef, world: World, root: Path, log: Log
 ) -> None:
     log.failing.add("after_create")
@@ -183,7 +188,7 @@ def test_a_failing_hook_after_a_step_fails_the_run_and_keeps_the_result(
     assert states.named(root, stack, "a")["id"] in world.resources
 
 
-def test_a_failing_hook_after_a_deletion_leaves_it_deleted(
+def test_failing_after_delete_hook_keeps_deletion(
     engine: Engine, stack: StackRef, world: World, root: Path, log: Log
 ) -> None:
     engine.up(stack, hooked(log))
@@ -218,7 +223,7 @@ def test_errors_of_a_hook_can_be_ignored(engine: Engine, stack: StackRef, world:
     ]
 
 
-def test_a_destroy_without_the_program_does_not_delete_what_has_delete_hooks(
+def test_delete_hooks_block_destroy_without_program(
     engine: Engine, stack: StackRef, world: World, root: Path, log: Log
 ) -> None:
     engine.up(stack, hooked(log))
@@ -230,7 +235,7 @@ def test_a_destroy_without_the_program_does_not_delete_what_has_delete_hooks(
     assert "a" in states.names(root, stack)
 
 
-def test_a_destroy_without_the_program_deletes_what_has_no_delete_hooks(
+def test_other_hooks_allow_destroy_without_program(
     engine: Engine, stack: StackRef, world: World, log: Log
 ) -> None:
     binding = lambda: ResourceHookBinding(after_create=[log.hook("told")])  # noqa: E731
@@ -241,9 +246,7 @@ def test_a_destroy_without_the_program_deletes_what_has_no_delete_hooks(
     assert world.resources == {}
 
 
-def test_a_component_s_hooks_run_when_its_outputs_are_registered(
-    engine: Engine, stack: StackRef, log: Log
-) -> None:
+def test_component_hooks_run_on_output_registration(engine: Engine, stack: StackRef, log: Log) -> None:
     def program(size: int) -> Callable[[], object]:
         return lambda: Group("g", Options(hooks=log.all()), {"size": size}, {"made": size})
 
@@ -255,7 +258,7 @@ def test_a_component_s_hooks_run_when_its_outputs_are_registered(
     assert log.calls[3][1].new_outputs == {"made": 2}
 
 
-def test_two_hooks_of_one_name_are_refused(engine: Engine, stack: StackRef, log: Log) -> None:
+def test_rejects_duplicate_hook_name(engine: Engine, stack: StackRef, log: Log) -> None:
     def program() -> None:
         log.hook("same")
         log.hook("same")
@@ -264,7 +267,7 @@ def test_two_hooks_of_one_name_are_refused(engine: Engine, stack: StackRef, log:
         engine.up(stack, program)
 
 
-def test_a_hook_that_a_transform_adds_runs(engine: Engine, stack: StackRef, log: Log) -> None:
+def test_runs_hook_added_by_transform(engine: Engine, stack: StackRef, log: Log) -> None:
     def program() -> None:
         hook = log.hook("told")
 
@@ -279,15 +282,13 @@ def test_a_hook_that_a_transform_adds_runs(engine: Engine, stack: StackRef, log:
     assert log.names == ["told"]
 
 
-def test_a_step_s_hook_still_runs_when_the_program_has_failed_meanwhile(
-    engine: Engine, stack: StackRef, world: World, log: Log
-) -> None:
-    started, go_on = world.hang("create", "a")
+def test_hook_runs_after_program_failure(engine: Engine, stack: StackRef, world: World, log: Log) -> None:
+    started, resume = world.hang("create", "a")
 
     async def program() -> None:
         Thing("a", Options(hooks=log.all()))
         await asyncio.to_thread(started.wait, 20)
-        asyncio.get_running_loop().call_later(0.05, go_on.set)
+        asyncio.get_running_loop().call_later(0.05, resume.set)
         raise ValueError("no more")
 
     with pytest.raises(UpdateFailed, match="no more"):
@@ -297,12 +298,12 @@ def test_a_step_s_hook_still_runs_when_the_program_has_failed_meanwhile(
 
 
 class Retries:
-    """An error hook that asks for another try so many times, and mends the world before the last."""
+    """An error hook that requests `times` retries and removes the fault before the last one."""
 
-    def __init__(self, times: int, mend: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, times: int, fix: Callable[[], None] = lambda: None) -> None:
         self.seen: list[ErrorHookArgs] = []
         self._times = times
-        self._mend = mend
+        self._fix = fix
 
     def binding(self) -> ResourceHookBinding:
         return ResourceHookBinding(on_error=[ErrorHook("again", self._decide)])
@@ -310,13 +311,13 @@ class Retries:
     def _decide(self, args: ErrorHookArgs) -> bool:
         self.seen.append(args)
         if len(self.seen) == self._times:
-            self._mend()
+            self._fix()
         return len(self.seen) <= self._times
 
 
-def test_an_error_hook_has_a_creation_tried_again(engine: Engine, stack: StackRef, world: World) -> None:
+def test_error_hook_retries_create(engine: Engine, stack: StackRef, world: World) -> None:
     world.fail("create", "a")
-    retries = Retries(2, world.heal)
+    retries = Retries(2, world.clear_faults)
 
     engine.up(stack, lambda: Thing("a", Options(hooks=retries.binding()), size=1))
 
@@ -332,7 +333,7 @@ def test_an_error_hook_has_a_creation_tried_again(engine: Engine, stack: StackRe
     )
 
 
-def test_an_error_hook_may_give_up(engine: Engine, stack: StackRef, world: World) -> None:
+def test_error_hook_can_stop_retrying(engine: Engine, stack: StackRef, world: World) -> None:
     world.fail("create", "a")
     retries = Retries(1)
 
@@ -348,10 +349,10 @@ def test_error_hooks_see_updates_and_deletions(engine: Engine, stack: StackRef, 
 
     engine.up(stack, program(1))
     world.fail("update", "a")
-    retries = Retries(1, world.heal)
+    retries = Retries(1, world.clear_faults)
     engine.up(stack, lambda: Thing("a", Options(hooks=retries.binding()), size=2))
     world.fail("delete", "a")
-    other = Retries(1, world.heal)
+    other = Retries(1, world.clear_faults)
     engine.up(stack, lambda: other.binding() and None)
 
     [update], [delete] = retries.seen, other.seen
@@ -364,7 +365,7 @@ def test_error_hooks_see_updates_and_deletions(engine: Engine, stack: StackRef, 
     assert world.resources == {}
 
 
-def test_error_hooks_are_asked_a_hundred_times_at_most(engine: Engine, stack: StackRef, world: World) -> None:
+def test_error_hook_attempts_are_capped_at_100(engine: Engine, stack: StackRef, world: World) -> None:
     world.fail("create", "a")
     retries = Retries(1000)
 
@@ -374,9 +375,7 @@ def test_error_hooks_are_asked_a_hundred_times_at_most(engine: Engine, stack: St
     assert len(world.names("create")) == 100
 
 
-def test_error_hooks_do_not_repeat_a_creation_that_succeeded_in_part(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_error_hook_skips_partial_create(engine: Engine, stack: StackRef, world: World) -> None:
     world.fail_partially("create", "a")
     retries = Retries(5)
 
@@ -387,23 +386,19 @@ def test_error_hooks_do_not_repeat_a_creation_that_succeeded_in_part(
     assert retries.seen == []
 
 
-def test_a_destroy_without_the_program_asks_no_error_hooks(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_destroy_without_program_skips_error_hooks(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, lambda: Thing("a", Options(hooks=Retries(0).binding())))
     world.fail("delete", "a")
 
     with pytest.raises(UpdateFailed, match="it broke"):
         engine.destroy(stack)
 
-    world.heal()
+    world.clear_faults()
     engine.destroy(stack)
     assert world.resources == {}
 
 
-def test_an_error_hook_that_raises_fails_the_step(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_raising_error_hook_fails_step(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     world.fail("create", "a")
 
     def decide(args: ErrorHookArgs) -> bool:

@@ -1,4 +1,4 @@
-"""`import_`: a resource that exists already is taken over, and brought to what the program says."""
+"""The `import_` option adopts an existing resource and updates it to match the program."""
 
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,7 @@ Options = pulumi.ResourceOptions
 
 @pytest.fixture
 def existing(world: World) -> str:
-    """A resource that nobody recorded; its id."""
+    """The ID of a resource that exists but is not in the state."""
     world.resources["a-0"] = {"size": 1, "name": "a"}
     return "a-0"
 
@@ -26,7 +26,7 @@ def thing(import_: str | None = None, **props: Any) -> Any:
     return lambda: Thing("a", Options(import_=import_), **props)
 
 
-def test_an_import_records_what_is_there_and_creates_nothing(
+def test_import_records_without_creating(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     result = engine.up(stack, thing(existing, size=1))
@@ -39,9 +39,7 @@ def test_an_import_records_what_is_there_and_creates_nothing(
     states.assert_sound(root, stack)
 
 
-def test_an_imported_resource_is_the_same_with_and_without_the_option(
-    engine: Engine, stack: StackRef, world: World, existing: str
-) -> None:
+def test_import_option_can_be_removed(engine: Engine, stack: StackRef, world: World, existing: str) -> None:
     engine.up(stack, thing(existing, size=1))
 
     assert engine.up(stack, thing(existing, size=1)).changes == {"same": 2}
@@ -49,7 +47,7 @@ def test_an_imported_resource_is_the_same_with_and_without_the_option(
     assert list(world.resources) == [existing]
 
 
-def test_a_difference_is_an_update_in_the_same_run(
+def test_import_with_diff_updates_in_same_run(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     preview = engine.preview(stack, thing(existing, size=2))
@@ -62,9 +60,7 @@ def test_a_difference_is_an_update_in_the_same_run(
     assert states.names(root, stack).count("a") == 1
 
 
-def test_import_fails_for_a_resource_that_does_not_exist(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_import_fails_for_missing_resource(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     with pytest.raises(UpdateFailed, match="'nothing' does not exist"):
         engine.up(stack, thing("nothing"))
 
@@ -72,14 +68,14 @@ def test_import_fails_for_a_resource_that_does_not_exist(
     assert "pending_operations" not in states.latest(root, stack)
 
 
-def test_a_provider_that_tells_no_inputs_cannot_import(engine: Engine, stack: StackRef, world: World) -> None:
+def test_import_requires_inputs_from_provider(engine: Engine, stack: StackRef, world: World) -> None:
     world.resources["a-0"] = {"name": "a"}
 
     with pytest.raises(UpdateFailed, match="does not support importing"):
         engine.up(stack, thing("a-0", size=1))
 
 
-def test_an_import_that_would_be_replaced_is_refused_and_stays_recorded(
+def test_rejects_replacing_imported_resource(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.resources["a-0"] = {"forced": 1, "name": "a"}
@@ -109,7 +105,7 @@ def test_another_id_replaces_the_recorded_resource(
     assert states.named(root, stack, "a")["id"] == existing
 
 
-def test_a_resource_that_was_only_read_is_taken_over(
+def test_imports_external_resource(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     engine.up(stack, lambda: Thing("a", Options(id=existing)))
@@ -138,7 +134,7 @@ def test_secrets_of_an_import_stay_secret(engine: Engine, stack: StackRef, world
     assert "s3cr3t" not in states.checkpoint_file(root, stack).read_text()
 
 
-def test_an_unready_import_is_recorded_with_its_reasons_and_updated(
+def test_unready_import_is_updated(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     world.unready["a"] = ("no endpoints",)
@@ -149,16 +145,14 @@ def test_an_unready_import_is_recorded_with_its_reasons_and_updated(
     assert world.names("update") == ["a"]
 
 
-def test_ignored_changes_of_an_import_keep_what_is_there(
-    engine: Engine, stack: StackRef, world: World, existing: str
-) -> None:
+def test_import_honours_ignore_changes(engine: Engine, stack: StackRef, world: World, existing: str) -> None:
     engine.up(stack, lambda: Thing("a", Options(import_=existing, ignore_changes=["size"]), size=5))
 
     assert world.resources[existing]["size"] == 1
     assert world.names("update") == []
 
 
-def test_importing_the_recorded_resource_by_another_spelling_of_its_id_does_not_delete_it(
+def test_import_by_equivalent_id_does_not_delete(
     engine: Engine, stack: StackRef, world: World, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read = FakeProvider.read

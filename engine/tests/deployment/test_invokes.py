@@ -1,4 +1,4 @@
-"""Functions of providers, resources that are read, and checks whether something exists."""
+"""Provider invokes, resource reads and existence checks."""
 
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,7 @@ from tests import states
 SUM = "fake:index:sum"
 
 
-def test_a_call_waits_for_what_it_depends_on(engine: Engine, stack: StackRef, world: World) -> None:
+def test_invoke_waits_for_dependencies(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         thing = Thing("a")
         invoke_output(SUM, {}, InvokeOutputOptions(depends_on=[thing]))
@@ -30,7 +30,7 @@ def test_a_call_waits_for_what_it_depends_on(engine: Engine, stack: StackRef, wo
 
 
 @pytest.mark.parametrize("within", [False, True], ids=["resource", "component"])
-def test_a_preview_does_not_call_what_depends_on_an_uncreated_resource(
+def test_preview_skips_invoke_with_uncreated_dependency(
     engine: Engine, stack: StackRef, world: World, within: bool
 ) -> None:
     seen: list[Any] = []
@@ -49,14 +49,14 @@ def test_a_preview_does_not_call_what_depends_on_an_uncreated_resource(
     assert seen == [{"sum": 1}, {"sum": 1}]
 
 
-def test_a_refused_argument_is_named(engine: Engine, stack: StackRef) -> None:
+def test_error_names_invalid_argument(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(
         UpdateFailed, match=r"invoke of fake:index:sum failed: they must be numbers \(numbers\)"
     ):
         engine.up(stack, lambda: invoke(SUM, {"numbers": "many"}))
 
 
-def test_a_program_may_catch_the_error_of_a_function(engine: Engine, stack: StackRef) -> None:
+def test_program_can_catch_invoke_error(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         try:
             invoke(SUM, {"fail": True})
@@ -66,9 +66,7 @@ def test_a_program_may_catch_the_error_of_a_function(engine: Engine, stack: Stac
     assert "no such thing" in engine.up(stack, program).outputs["error"]
 
 
-def test_a_call_is_unknown_while_its_provider_s_configuration_is(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_unknown_provider_config_makes_invoke_unknown(engine: Engine, stack: StackRef, world: World) -> None:
     seen: list[Any] = []
 
     def program() -> None:
@@ -82,7 +80,7 @@ def test_a_call_is_unknown_while_its_provider_s_configuration_is(
     assert seen == [{"sum": 0, "region": "42"}]
 
 
-def test_a_call_uses_the_provider_of_its_parent(engine: Engine, stack: StackRef) -> None:
+def test_invoke_uses_parent_provider(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         cloud = FakeCloud("cloud", region="north")
         group = Group("g", Options(providers=[cloud]))
@@ -92,7 +90,7 @@ def test_a_call_uses_the_provider_of_its_parent(engine: Engine, stack: StackRef)
     assert engine.up(stack, program).outputs == {"region": "north"}
 
 
-class Seen(pulumi.CustomResource):
+class ExternalThing(pulumi.CustomResource):
     """A Thing that is read, not managed."""
 
     answer: pulumi.Output[str]
@@ -104,15 +102,13 @@ class Seen(pulumi.CustomResource):
         )
 
 
-def test_a_resource_that_is_read_has_its_options(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_read_honours_resource_options(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     world.resources["there"] = {"answer": "7", "size": 3}
 
     def program() -> None:
         cloud = FakeCloud("cloud", region="north")
         group = Group("g", Options(providers=[cloud]))
-        seen = Seen("s", "there", Options(parent=group, additional_secret_outputs=["answer"]))
+        seen = ExternalThing("s", "there", Options(parent=group, additional_secret_outputs=["answer"]))
         pulumi.export("answer", seen.answer)
         pulumi.export("size", seen.size)
 
@@ -128,22 +124,20 @@ def test_a_resource_that_is_read_has_its_options(
     assert state["provider"].startswith(states.named(root, stack, "cloud")["urn"])
 
 
-def test_a_resource_to_be_read_that_is_not_there_is_an_error(engine: Engine, stack: StackRef) -> None:
+def test_reading_missing_resource_fails(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match="no fake:index:Thing with the id 'gone' exists"):
-        engine.up(stack, lambda: Seen("s", "gone"))
+        engine.up(stack, lambda: ExternalThing("s", "gone"))
 
 
-def test_a_preview_does_not_read_what_has_no_id_yet(engine: Engine, stack: StackRef, world: World) -> None:
+def test_preview_skips_read_with_unknown_id(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
-        Thing("b", size=Seen("s", Thing("a").id).size)  # type: ignore[arg-type]
+        Thing("b", size=ExternalThing("s", Thing("a").id).size)  # type: ignore[arg-type]
 
     assert engine.preview(stack, program).changes == {"create": 3, "read": 1}
     assert world.names("read") == []
 
 
-def test_existence_is_checked_without_a_trace_in_the_state(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_existence_check_is_not_recorded(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     world.resources["there"] = {"size": 3}
 
     def program() -> None:
@@ -154,7 +148,7 @@ def test_existence_is_checked_without_a_trace_in_the_state(
     assert states.names(root, stack) == ["proj-dev", "default"]
 
 
-def test_existence_is_unknown_where_the_id_is(engine: Engine, stack: StackRef, world: World) -> None:
+def test_existence_is_unknown_for_unknown_id(engine: Engine, stack: StackRef, world: World) -> None:
     seen: list[bool] = []
 
     def program() -> None:
@@ -175,7 +169,7 @@ def test_functions_of_a_provider_can_be_called(engine: Engine, stack: StackRef) 
     assert engine.up(stack, program).outputs == {"sum": 6}
 
 
-def test_a_failing_function_is_the_programs_to_handle(engine: Engine, stack: StackRef) -> None:
+def test_program_handles_failed_invoke(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         try:
             pulumi.runtime.invoke("fake:index:sum", {"fail": True})

@@ -1,7 +1,7 @@
-"""How many provider calls and writes of the state an update costs: no more than Pulumi, and none missing.
+"""Counts the provider calls and state writes of each operation.
 
-Pulumi writes the state before each create, update, delete, read and import, and after it, and once at the
-end. Only the write before the call is needed: here the record of its outcome goes with the next write.
+Pulumi writes the state before and after each create, update, delete, read and import, and once at the end.
+Only the write before the call is required. This engine records the outcome with the next write.
 """
 
 import json
@@ -24,8 +24,8 @@ Options = pulumi.ResourceOptions
 READS = ("check", "diff")
 
 
-class Watched(MemoryBackend):
-    """Notes with every write of the state which operations it says are pending, and what is recorded."""
+class RecordingBackend(MemoryBackend):
+    """Records the pending operations and the number of provider calls at each state write."""
 
     def __init__(self, world: World) -> None:
         super().__init__({})
@@ -42,12 +42,12 @@ class Watched(MemoryBackend):
 
 
 @pytest.fixture
-def watched(world: World) -> Watched:
-    return Watched(world)
+def watched(world: World) -> RecordingBackend:
+    return RecordingBackend(world)
 
 
 @pytest.fixture
-def engine(watched: Watched, world: World) -> Engine:
+def engine(watched: RecordingBackend, world: World) -> Engine:
     return Engine(watched, {"fake": world.provider}, parallel=1)
 
 
@@ -62,8 +62,8 @@ def chain(*names: str, **props: Any) -> Callable[[], None]:
     return program
 
 
-def cost(engine: Engine, watched: Watched, world: World, change: Callable[[Engine], object]) -> Any:
-    """Carry something out; return its calls, reads apart, and the pending operations of each write."""
+def cost(engine: Engine, watched: RecordingBackend, world: World, change: Callable[[Engine], object]) -> Any:
+    """Runs `change`. Returns its calls except checks and diffs, and each write's pending operations."""
     watched.states.clear()
     world.calls.clear()
     change(engine)
@@ -75,27 +75,21 @@ def up(program: Callable[[], None]) -> Callable[[Engine], object]:
     return lambda engine: engine.up(STACK, program)
 
 
-def test_a_creation_costs_one_call_and_one_write_before_it(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_create_costs_one_call_and_write(engine: Engine, watched: RecordingBackend, world: World) -> None:
     calls, writes = cost(engine, watched, world, up(chain("a", "b", "c")))
 
     assert calls == [("create", "a"), ("create", "b"), ("create", "c")]
     assert writes == [[("creating", "a")], [("creating", "b")], [("creating", "c")], []]
 
 
-def test_an_update_that_changes_nothing_costs_no_call_and_no_write(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_no_op_update_costs_nothing(engine: Engine, watched: RecordingBackend, world: World) -> None:
     engine.up(STACK, chain("a", "b"))
 
     assert cost(engine, watched, world, up(chain("a", "b"))) == ([], [])
     assert Counter(call for call, _ in world.calls) == {"check": 2, "diff": 2}
 
 
-def test_a_change_costs_the_calls_and_writes_of_what_changes_only(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_update_costs_only_changed_resources(engine: Engine, watched: RecordingBackend, world: World) -> None:
     engine.up(STACK, chain("a", "b", "c"))
 
     calls, writes = cost(engine, watched, world, up(chain("a", "b", "c", b={"size": 2})))
@@ -104,9 +98,7 @@ def test_a_change_costs_the_calls_and_writes_of_what_changes_only(
     assert writes == [[("updating", "b")], []]
 
 
-def test_a_replacement_costs_a_creation_and_a_deletion(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_replacement_creates_then_deletes(engine: Engine, watched: RecordingBackend, world: World) -> None:
     engine.up(STACK, chain("a", "b"))
 
     calls, writes = cost(engine, watched, world, up(chain("a", "b", b={"forced": 2})))
@@ -115,8 +107,8 @@ def test_a_replacement_costs_a_creation_and_a_deletion(
     assert writes == [[("creating", "b")], [("deleting", "b")], []]
 
 
-def test_a_replacement_that_deletes_first_costs_the_same_in_the_other_order(
-    engine: Engine, watched: Watched, world: World
+def test_delete_before_replace_deletes_then_creates(
+    engine: Engine, watched: RecordingBackend, world: World
 ) -> None:
     engine.up(STACK, chain("a", "b"))
 
@@ -126,9 +118,7 @@ def test_a_replacement_that_deletes_first_costs_the_same_in_the_other_order(
     assert writes == [[("deleting", "b")], [("creating", "b")], []]
 
 
-def test_a_deletion_costs_one_call_and_one_write_before_it(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_delete_costs_one_call_and_write(engine: Engine, watched: RecordingBackend, world: World) -> None:
     engine.up(STACK, chain("a", "b", "c"))
 
     calls, writes = cost(engine, watched, world, up(chain("a")))
@@ -137,8 +127,8 @@ def test_a_deletion_costs_one_call_and_one_write_before_it(
     assert writes == [[("deleting", "c")], [("deleting", "b")], []]
 
 
-def test_a_destroy_costs_a_call_and_a_write_for_each_resource(
-    engine: Engine, watched: Watched, world: World
+def test_destroy_costs_one_call_and_write_each(
+    engine: Engine, watched: RecordingBackend, world: World
 ) -> None:
     engine.up(STACK, chain("a", "b"))
 
@@ -148,9 +138,7 @@ def test_a_destroy_costs_a_call_and_a_write_for_each_resource(
     assert writes == [[("deleting", "b")], [("deleting", "a")], []]
 
 
-def test_a_refresh_costs_one_read_each_and_a_write_only_for_changes(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_refresh_writes_only_on_change(engine: Engine, watched: RecordingBackend, world: World) -> None:
     engine.up(STACK, chain("a", "b"))
     unchanged = cost(engine, watched, world, lambda engine: engine.refresh(STACK))
     [lost] = [id_ for id_ in world.resources if id_.startswith("b")]
@@ -162,23 +150,23 @@ def test_a_refresh_costs_one_read_each_and_a_write_only_for_changes(
     assert (sorted(calls), writes) == ([("read", "a"), ("read", "b")], [[]])
 
 
-def test_no_call_that_changes_something_is_made_before_it_is_on_the_disk(
-    engine: Engine, watched: Watched, world: World
+def test_pending_operation_is_written_before_call(
+    engine: Engine, watched: RecordingBackend, world: World
 ) -> None:
-    """Pulumi's rule for crash safety, seen from the calls: each finds itself in the last written state."""
+    """Pulumi's crash safety rule: each call is listed as pending in the last written state."""
     seen: list[tuple[str, str]] = []
 
-    def look(call: str, name: str) -> None:
-        def behave(_: str, __: Any) -> None:
+    def watch_call(call: str, name: str) -> None:
+        def assert_pending(_: str, __: Any) -> None:
             seen.append((call, name))
             pending, _calls = watched.states[-1]
             assert ({"create": "creating", "update": "updating", "delete": "deleting"}[call], name) in pending
 
-        world.faults[call, name] = behave
+        world.faults[call, name] = assert_pending
 
     for call in ("create", "update", "delete"):
         for name in ("a", "b", "c"):
-            look(call, name)
+            watch_call(call, name)
 
     engine.up(STACK, chain("a", "b", "c"))
     engine.up(STACK, chain("a", "b", "c", a={"size": 2}, b={"forced": 2}, c={"first": 2}))
@@ -191,21 +179,19 @@ def _name(item: dict[str, Any]) -> str:
     return str(item["urn"]).rsplit("::", 1)[-1]
 
 
-def test_an_operation_ends_when_the_disk_is_sure_to_have_its_last_state(
-    engine: Engine, watched: Watched, world: World
-) -> None:
+def test_only_final_write_is_synced(engine: Engine, watched: RecordingBackend, world: World) -> None:
     engine.up(STACK, chain("a", "b"))
 
     assert watched.forced == [False, False, True]
 
 
 @pytest.mark.long
-def test_finished_steps_are_saved_while_another_call_takes_long(
+def test_finished_steps_are_flushed_during_slow_call(
     make_engine: Callable[..., Engine], world: World, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else a process that is killed minutes later would have it deleted, with what it holds by then."""
+    """Otherwise, after a crash minutes later, recovery would delete the resource and its data."""
     monkeypatch.setattr("engine.deployment.journal.FLUSH_SECONDS", 0.05)
-    _, go_on = world.hang("create", "slow")
+    _, resume = world.hang("create", "slow")
 
     def both() -> None:
         Thing("slow")
@@ -217,7 +203,7 @@ def test_finished_steps_are_saved_while_another_call_takes_long(
             world.wait_for(lambda: "quick" in states.names_now(root, STACK))
             pending = states.latest(root, STACK)["pending_operations"]
         finally:
-            go_on.set()
+            resume.set()
         update.result(20)
 
     assert [operation["resource"]["urn"].rsplit("::", 1)[-1] for operation in pending] == ["slow"]

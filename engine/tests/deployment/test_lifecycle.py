@@ -4,7 +4,7 @@ from engine import Engine, StackRef
 from engine.tests.fake import Group
 
 
-def test_a_component_whose_inputs_change_is_updated(engine: Engine, stack: StackRef) -> None:
+def test_input_change_updates_component(engine: Engine, stack: StackRef) -> None:
     engine.up(stack, lambda: Group("group", props={"size": 1}))
 
     result = engine.up(stack, lambda: Group("group", props={"size": 2}))

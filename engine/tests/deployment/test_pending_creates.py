@@ -28,7 +28,7 @@ STACK = StackRef("proj", "dev")
 
 
 class FindingProvider(FakeProvider):
-    """Finds resources by their names, as a provider of Kubernetes objects does; a name is given once."""
+    """Finds resources by unique name, as the Kubernetes provider does."""
 
     def create(
         self, *, urn: str, inputs: Properties, timeout: float | None = None, preview: bool = False
@@ -38,14 +38,14 @@ class FindingProvider(FakeProvider):
         return super().create(urn=urn, inputs=inputs, timeout=timeout, preview=preview)
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        self._world.note("find", urn)
+        self._world.record_call("find", urn)
         name = urn.rsplit("::", 1)[-1]
-        found = [id_ for id_ in self._world.resources if id_.rsplit("-", 1)[0] == name]
-        return CreateResult(id=found[0], outputs=self._world.resources[found[0]]) if found else None
+        ids = [id_ for id_ in self._world.resources if id_.rsplit("-", 1)[0] == name]
+        return CreateResult(id=ids[0], outputs=self._world.resources[ids[0]]) if ids else None
 
 
-class Cut(FileBackend):
-    """A folder that is lost once the world holds a resource, which therefore is never recorded."""
+class CrashingBackend(FileBackend):
+    """Fails every write once a resource exists, so that the resource is never recorded."""
 
     def __init__(self, root: Path, world: World) -> None:
         super().__init__(root)
@@ -66,11 +66,11 @@ def engine(root: Path, world: World) -> Engine:
 def cut(root: Path, world: World, engine: Engine) -> None:
     """A first update that was killed between the creation of `a` and its record."""
     with pytest.raises(UpdateFailed, match="power"):
-        Engine(Cut(root, world), {"fake": lambda: FindingProvider(world)}).up(STACK, one)
+        Engine(CrashingBackend(root, world), {"fake": lambda: FindingProvider(world)}).up(STACK, one_resource)
     assert [op["type"] for op in states.latest(root, STACK)["pending_operations"]] == ["creating"]
 
 
-def one() -> None:
+def one_resource() -> None:
     Thing("a", size=1)
 
 
@@ -79,94 +79,86 @@ def test_interrupted_creates_are_adopted_and_completed(
 ) -> None:
     created = list(world.resources)
 
-    previewed = engine.preview(STACK, one)
-    updated = engine.up(STACK, one)
+    previewed = engine.preview(STACK, one_resource)
+    updated = engine.up(STACK, one_resource)
 
     assert previewed.changes == updated.changes == {"same": 1, "update": 1}
     assert list(world.resources) == created == [states.named(root, STACK, "a")["id"]]
     assert world.names("delete") == []
     assert not states.latest(root, STACK).get("pending_operations")
-    assert engine.up(STACK, one).changes.keys() == {"same"}
+    assert engine.up(STACK, one_resource).changes.keys() == {"same"}
 
 
-def test_a_creation_that_did_not_take_effect_is_forgotten(
-    engine: Engine, world: World, root: Path, cut: None
-) -> None:
+def test_discards_create_that_had_no_effect(engine: Engine, world: World, root: Path, cut: None) -> None:
     world.resources.clear()
 
-    engine.up(STACK, one)
+    engine.up(STACK, one_resource)
 
     assert world.names("delete") == []
     assert not states.latest(root, STACK).get("pending_operations")
 
 
-def test_interrupted_creates_are_deleted_when_the_program_has_dropped_them(
-    engine: Engine, world: World, cut: None
-) -> None:
+def test_deletes_interrupted_create_missing_from_program(engine: Engine, world: World, cut: None) -> None:
     assert engine.preview(STACK, lambda: None).changes["delete"] == 1
     engine.up(STACK, lambda: None)
     assert world.resources == {}
 
 
-def test_a_destroy_takes_it_along(engine: Engine, world: World, cut: None) -> None:
+def test_destroy_deletes_interrupted_create(engine: Engine, world: World, cut: None) -> None:
     engine.destroy(STACK)
     assert world.resources == {}
 
 
 def test_a_preview_deletes_nothing(engine: Engine, world: World, cut: None) -> None:
-    engine.preview(STACK, one)
+    engine.preview(STACK, one_resource)
     assert len(world.resources) == 1
 
 
-def test_updates_stop_while_interrupted_creates_cannot_be_looked_up(
-    engine: Engine, world: World, root: Path, cut: None
-) -> None:
+def test_failed_lookup_stops_update(engine: Engine, world: World, root: Path, cut: None) -> None:
     world.fail("find", "a", "no answer")
     with pytest.raises(
         UpdateFailed, match="cannot look up the result of its interrupted creation: no answer"
     ):
-        engine.up(STACK, one)
+        engine.up(STACK, one_resource)
     assert [op["type"] for op in states.latest(root, STACK)["pending_operations"]] == ["creating"]
 
 
-def test_recorded_resources_are_never_taken_for_an_interrupted_create(
-    engine: Engine, world: World, root: Path
-) -> None:
-    engine.up(STACK, one)
+def test_recorded_resource_is_not_adopted_twice(engine: Engine, world: World, root: Path) -> None:
+    engine.up(STACK, one_resource)
     operation = {"resource": states.named(root, STACK, "a"), "type": "creating"}
     path = states.checkpoint_file(root, STACK)
     document = json.loads(path.read_text())
     document["checkpoint"]["latest"]["pending_operations"] = [operation]
     path.write_text(json.dumps(document))
 
-    engine.up(STACK, one)
+    engine.up(STACK, one_resource)
 
     assert world.names("delete") == []
     assert list(world.resources) == [states.named(root, STACK, "a")["id"]]
 
 
-def test_a_creation_without_an_answer_counts_as_cut_off(engine: Engine, world: World, root: Path) -> None:
-    def no_answer(_: str, __: Properties) -> None:
+def test_unknown_outcome_counts_as_interrupted(engine: Engine, world: World, root: Path) -> None:
+    def lose_response(_: str, __: Properties) -> None:
         world.resources["a-7"] = {"name": "a"}
         raise OutcomeUnknown("no answer from the server")
 
-    world.faults["create", "a"] = no_answer
+    world.faults["create", "a"] = lose_response
     with pytest.raises(UpdateFailed, match="no answer from the server"):
-        engine.up(STACK, one)
-    world.heal()
+        engine.up(STACK, one_resource)
+    world.clear_faults()
 
-    engine.up(STACK, one)
+    engine.up(STACK, one_resource)
 
     assert list(world.resources) == [states.named(root, STACK, "a")["id"]] == ["a-7"]
 
 
-def test_resources_of_other_providers_stay_noted(world: World, root: Path, cut: None) -> None:
+def test_create_stays_pending_without_provider_lookup(world: World, root: Path, cut: None) -> None:
     engine = Engine(FileBackend(root), {"fake": world.provider})
-    engine.up(STACK, one)
+    engine.up(STACK, one_resource)
     assert len(states.latest(root, STACK)["pending_operations"]) == 1
 
 
-def two() -> None:
+def two_resources() -> None:
     Thing("a")
     Thing("b")
 
@@ -174,15 +166,15 @@ def two() -> None:
 @pytest.fixture
 def cut_twice(root: Path, world: World, engine: Engine) -> None:
     """A first update that was killed while `a` and `b` were being created; both are there."""
-    interrupted(engine, two)
+    run_interrupted_update(engine, two_resources)
     assert sorted(item["name"] for item in world.resources.values()) == ["a", "b"]
 
 
-def interrupted(engine: Engine, program: Callable[[], None]) -> None:
-    """Run an update of which no creation comes to an end that anybody sees."""
+def run_interrupted_update(engine: Engine, program: Callable[[], None]) -> None:
+    """Runs an update in which every create has an unknown outcome."""
     world = engine._providers["fake"]()._world
     for name in ("a", "b"):
-        world.faults["create", name] = lose_answer
+        world.faults["create", name] = raise_outcome_unknown
     with pytest.raises(UpdateFailed):
         engine.up(STACK, program, options=Options(continue_on_error=True))
     for index, name in enumerate(("a", "b"), 70):
@@ -191,51 +183,49 @@ def interrupted(engine: Engine, program: Callable[[], None]) -> None:
     world.calls.clear()
 
 
-def lose_answer(*_: object) -> None:
+def raise_outcome_unknown(*_: object) -> None:
     raise OutcomeUnknown("the connection broke")
 
 
-def test_a_terminated_update_deletes_nothing_more_of_what_was_cut_off(
+def test_terminated_update_stops_recovery(
     engine: Engine, world: World, cut_twice: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its lock is given back: another update may have made the object anew meanwhile."""
+    """Its lock is released, so another update may have recreated the object."""
     monkeypatch.setattr(worker_threads, "IDLE_SECONDS", 0.01)  # a thread ends as soon as its work does
-    finding, go_on = threading.Event(), threading.Event()
-    found_by: list[threading.Thread] = []
+    finding, resume = threading.Event(), threading.Event()
+    lookup_threads: list[threading.Thread] = []
 
     def hang(*_: object) -> None:
-        found_by.append(threading.current_thread())
+        lookup_threads.append(threading.current_thread())
         finding.set()
-        assert go_on.wait(20)
+        assert resume.wait(20)
 
     world.faults["find", "a"] = world.faults["find", "b"] = hang
     cancellation = Cancellation()
     with ThreadPoolExecutor(1) as pool:
-        update = pool.submit(engine.up, STACK, two, options=Options(cancellation=cancellation))
+        update = pool.submit(engine.up, STACK, two_resources, options=Options(cancellation=cancellation))
         assert finding.wait(20)
         cancellation.terminate()
         with pytest.raises(UpdateCanceled):
             update.result(20)
 
-    go_on.set()
-    found_by[0].join(20)
+    resume.set()
+    lookup_threads[0].join(20)
 
     assert len(world.names("find")) == 1
     assert world.names("delete") == []
 
 
-def test_interrupted_creates_outside_the_targets_stay_pending(
-    engine: Engine, world: World, cut_twice: None
-) -> None:
+def test_untargeted_creates_stay_pending(engine: Engine, world: World, cut_twice: None) -> None:
     target = "urn:pulumi:dev::proj::fake:index:Thing::a"
 
-    engine.up(STACK, two, options=Options(targets=(target,)))
+    engine.up(STACK, two_resources, options=Options(targets=(target,)))
 
     assert world.names("update") == ["a"]
-    assert engine.up(STACK, two).changes == {"same": 2, "update": 1}
+    assert engine.up(STACK, two_resources).changes == {"same": 2, "update": 1}
 
 
-def guarded(**options: bool) -> Callable[[], None]:
+def program_with_options(**options: bool) -> Callable[[], None]:
     def program() -> None:
         for name in ("a", "b"):
             Thing(name, pulumi.ResourceOptions(**options))
@@ -244,7 +234,7 @@ def guarded(**options: bool) -> Callable[[], None]:
 
 
 def test_an_adopted_resource_stays_protected(engine: Engine, world: World) -> None:
-    interrupted(engine, guarded(protect=True))
+    run_interrupted_update(engine, program_with_options(protect=True))
 
     with pytest.raises(UpdateFailed, match="because it is protected"):
         engine.up(STACK, lambda: None)
@@ -255,7 +245,7 @@ def test_an_adopted_resource_stays_protected(engine: Engine, world: World) -> No
 
 
 def test_an_adopted_resource_is_retained_on_delete(engine: Engine, world: World) -> None:
-    interrupted(engine, guarded(retain_on_delete=True))
+    run_interrupted_update(engine, program_with_options(retain_on_delete=True))
 
     engine.destroy(STACK)
 

@@ -1,4 +1,4 @@
-"""Previews say what an update would do and touch nothing."""
+"""Previews report what an update would do without changing anything."""
 
 from pathlib import Path
 from typing import Any
@@ -23,7 +23,7 @@ def chain(version: int = 1) -> Any:
     return program
 
 
-def test_a_preview_of_a_new_stack_creates_nothing_at_all(
+def test_preview_of_new_stack_creates_nothing(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     result = engine.preview(stack, chain())
@@ -33,10 +33,8 @@ def test_a_preview_of_a_new_stack_creates_nothing_at_all(
     assert not root.exists()
 
 
-def test_unknown_values_reach_the_provider_as_unknown_and_never_in_a_real_run(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
-    """The provider of the tests asserts that creates of a real run hold nothing unknown."""
+def test_values_are_unknown_only_in_preview(engine: Engine, stack: StackRef, world: World) -> None:
+    """The fake provider asserts that real creates contain no unknown values."""
     seen: list[Any] = []
 
     def program() -> None:
@@ -51,9 +49,7 @@ def test_unknown_values_reach_the_provider_as_unknown_and_never_in_a_real_run(
     assert seen == ["first-1"]
 
 
-def test_a_preview_with_a_provider_that_is_not_configured_yet_supposes_creation(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_unconfigured_provider_previews_as_create(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         first = Thing("first")
         cloud = FakeCloud("cloud", zone=first.id)
@@ -72,12 +68,12 @@ def test_a_preview_takes_no_lock(engine: Engine, stack: StackRef, root: Path) ->
     assert engine.preview(stack, chain()).changes == {"same": 4}
 
 
-def test_a_preview_reports_refused_inputs(engine: Engine, stack: StackRef) -> None:
+def test_preview_reports_invalid_inputs(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match="it is not allowed"):
         engine.preview(stack, lambda: Thing("a", invalid=True))
 
 
-def test_stacks_that_were_never_deployed_are_not_found(engine: Engine, stack: StackRef) -> None:
+def test_undeployed_stack_is_not_found(engine: Engine, stack: StackRef) -> None:
     for operation in (engine.refresh, engine.destroy, engine.resources, engine.export, engine.remove):
         with pytest.raises(StackNotFound, match="no stack named 'dev' found"):
             operation(stack)

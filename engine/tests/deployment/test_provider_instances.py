@@ -48,9 +48,7 @@ def test_a_replaced_provider_replaces_its_resources(
     assert len(world.resources) == 2
 
 
-def test_a_preview_supposes_an_update_where_the_provider_s_configuration_becomes_unknown(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_unknown_provider_config_previews_as_update(engine: Engine, stack: StackRef, world: World) -> None:
     def program(*, known: bool) -> Any:
         def run() -> None:
             zone = "z" if known else Thing("zone", computed=True).answer
@@ -65,9 +63,7 @@ def test_a_preview_supposes_an_update_where_the_provider_s_configuration_becomes
     assert world.names("diff") == []
 
 
-def test_a_changed_configuration_holds_after_a_refresh_that_used_the_recorded_one(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_new_config_applies_after_refresh(engine: Engine, stack: StackRef, world: World) -> None:
     def program(zone: str) -> Callable[[], object]:
         return lambda: Thing("a", Options(provider=FakeCloud("cloud", zone=zone)), value=zone)
 

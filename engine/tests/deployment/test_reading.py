@@ -1,4 +1,4 @@
-"""Resources that are read, not managed: `.get`, how they become managed and the other way round."""
+"""External resources read with `.get`, and transitions between external and managed."""
 
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,7 @@ Options = pulumi.ResourceOptions
 
 @pytest.fixture
 def existing(world: World) -> str:
-    """A resource that nobody manages; its id."""
+    """The ID of an unmanaged resource."""
     world.resources["a-0"] = {"size": 1, "name": "a"}
     return "a-0"
 
@@ -30,7 +30,7 @@ def ops(result: Any) -> list[str]:
     return [step.op for step in result.steps if step.urn.endswith("::a")]
 
 
-def test_a_read_counts_only_if_what_it_found_changed(
+def test_read_counts_only_when_changed(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     assert engine.up(stack, get(existing)).changes == {"create": 1, "read": 1}
@@ -43,7 +43,7 @@ def test_a_read_counts_only_if_what_it_found_changed(
     assert "modified" in states.named(root, stack, "a")
 
 
-def test_resources_that_were_only_read_are_dropped_without_a_call(
+def test_external_resource_is_discarded_without_delete(
     engine: Engine, stack: StackRef, world: World, existing: str
 ) -> None:
     engine.up(stack, get(existing))
@@ -53,7 +53,7 @@ def test_resources_that_were_only_read_are_dropped_without_a_call(
     assert world.names("delete") == []
 
 
-def test_a_managed_resource_takes_the_place_of_one_that_was_read(
+def test_managed_resource_replaces_external_one(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     engine.up(stack, get(existing))
@@ -77,7 +77,7 @@ def test_reading_another_id_replaces_the_managed_resource(
     assert list(world.resources) == [existing]
 
 
-def test_reading_its_own_id_gives_a_managed_resource_up(
+def test_reading_own_id_releases_managed_resource(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, lambda: Thing("a", size=1))
@@ -89,14 +89,12 @@ def test_reading_its_own_id_gives_a_managed_resource_up(
     assert list(world.resources) == ["a-1"]
 
 
-def test_an_id_that_a_preview_does_not_know_yet_is_not_read(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_preview_skips_read_with_unknown_id(engine: Engine, stack: StackRef, world: World) -> None:
     seen: list[str] = []
 
     def program() -> None:
-        found = Thing("found", Options(id=Thing("made").id))
-        found.name.apply(seen.append)
+        external = Thing("found", Options(id=Thing("made").id))
+        external.name.apply(seen.append)
 
     result = engine.preview(stack, program)
 
@@ -105,7 +103,7 @@ def test_an_id_that_a_preview_does_not_know_yet_is_not_read(
     assert result.changes == {"create": 2, "read": 1}
 
 
-def test_a_read_happens_in_previews_too(engine: Engine, stack: StackRef, world: World, existing: str) -> None:
+def test_preview_reads_resources(engine: Engine, stack: StackRef, world: World, existing: str) -> None:
     engine.preview(stack, get(existing))
     with pytest.raises(UpdateFailed, match="nothing"):
         engine.preview(stack, get("nothing"))
@@ -121,7 +119,7 @@ def test_outputs_of_a_read_can_be_secret(engine: Engine, stack: StackRef, world:
     assert "s3cr3t" not in states.checkpoint_file(root, stack).read_text()
 
 
-def test_children_of_a_renamed_component_are_read_under_their_new_name(
+def test_external_child_follows_renamed_parent(
     engine: Engine, stack: StackRef, world: World, root: Path, existing: str
 ) -> None:
     class Holder(pulumi.ComponentResource):
@@ -136,6 +134,6 @@ def test_children_of_a_renamed_component_are_read_under_their_new_name(
     assert states.names(root, stack).count("a") == 1
 
 
-def test_reading_what_does_not_exist_fails_the_update(engine: Engine, stack: StackRef) -> None:
+def test_reading_missing_resource_fails_update(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match="no fake:index:Thing with the id 'missing' exists"):
         engine.up(stack, lambda: Thing("got", Options(id="missing")))

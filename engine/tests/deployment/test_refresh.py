@@ -1,4 +1,4 @@
-"""Refreshing before an update, preview or destroy; reasons that reads give; how a refresh is reported."""
+"""Refresh before other operations, readiness errors from reads, and refresh reporting."""
 
 from pathlib import Path
 from typing import Any
@@ -26,7 +26,7 @@ def things(**sizes: int) -> Any:
 def test_an_update_with_refresh_repairs_drift(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, things(a=1, b=1))
     world.named("a")["size"] = 7
-    world.lose("b")
+    world.delete_out_of_band("b")
 
     assert engine.up(stack, things(a=1, b=1)).changes == {"same": 3}
     preview = engine.preview(stack, things(a=1, b=1), options=REFRESH)
@@ -36,9 +36,7 @@ def test_an_update_with_refresh_repairs_drift(engine: Engine, stack: StackRef, w
     assert {item["name"]: item["size"] for item in world.resources.values()} == {"a": 1, "b": 1}
 
 
-def test_refresh_steps_are_told_apart_from_what_follows(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_refresh_steps_are_reported_separately(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, things(a=1))
     world.named("a")["size"] = 7
 
@@ -62,18 +60,16 @@ def test_a_preview_with_refresh_stores_nothing(
     assert states.checkpoint_file(root, stack).read_bytes() == before
 
 
-def test_a_destroy_with_refresh_deletes_only_what_is_still_there(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_destroy_with_refresh_skips_missing_resources(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, things(a=1, b=1))
-    world.lose("a")
+    world.delete_out_of_band("a")
 
     engine.destroy(stack, options=REFRESH)
 
     assert world.names("delete") == ["b"]
 
 
-def test_a_refresh_that_fails_stops_the_update_but_no_other_read(
+def test_failed_read_stops_update_but_not_refresh(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a=1, b=1))
@@ -87,7 +83,7 @@ def test_a_refresh_that_fails_stops_the_update_but_no_other_read(
     assert states.named(root, stack, "b")["inputs"] == {"size": 7}
 
 
-def test_reasons_of_a_read_are_recorded_told_and_make_the_next_update_try_again(
+def test_refresh_records_init_errors_and_triggers_update(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a=1))
@@ -108,7 +104,7 @@ def test_reasons_of_a_read_are_recorded_told_and_make_the_next_update_try_again(
     assert "initErrors" not in states.named(root, stack, "a")
 
 
-def test_a_refresh_that_finds_a_resource_ready_clears_its_reasons(
+def test_refresh_clears_init_errors_when_ready(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a=1))
@@ -122,7 +118,7 @@ def test_a_refresh_that_finds_a_resource_ready_clears_its_reasons(
     assert engine.up(stack, things(a=1)).changes == {"same": 2}
 
 
-def test_a_resource_that_is_only_read_and_not_ready_fails_the_update(
+def test_unready_external_resource_fails_update(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     world.resources["x-0"] = {"name": "x"}
@@ -134,10 +130,8 @@ def test_a_resource_that_is_only_read_and_not_ready_fails_the_update(
     assert states.named(root, stack, "x")["initErrors"] == ["no endpoints"]
 
 
-def test_a_refresh_tells_differences_from_the_side_of_what_is(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
-    """What somebody added is an addition, though an update back to the program would delete it."""
+def test_refresh_diff_runs_from_recorded_to_live(engine: Engine, stack: StackRef, world: World) -> None:
+    """A property added out of band is an addition, although an update would delete it."""
     engine.up(stack, things(a=1))
     world.named("a")["more"] = 1
     world.detailed = True
@@ -159,17 +153,17 @@ def test_a_refresh_announces_components_too(engine: Engine, stack: StackRef) -> 
         assert sorted(urns) == ["g", "proj-dev"]
 
 
-def test_refresh_and_destroy_can_be_asked_what_they_would_do(
+def test_refresh_and_destroy_support_preview_only(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, things(a=1, b=1))
-    world.lose("b")
+    world.delete_out_of_band("b")
     before = sorted(path for path in root.rglob("*") if path.is_file())
     content = states.checkpoint_file(root, stack).read_bytes()
-    asked = Options(preview_only=True)
+    preview_only = Options(preview_only=True)
 
-    refresh = engine.refresh(stack, options=asked)
-    destroy = engine.destroy(stack, options=asked)
+    refresh = engine.refresh(stack, options=preview_only)
+    destroy = engine.destroy(stack, options=preview_only)
 
     assert refresh.changes == {"same": 2, "delete": 1}
     assert destroy.changes == {"delete": 3}
@@ -178,9 +172,7 @@ def test_refresh_and_destroy_can_be_asked_what_they_would_do(
     assert states.checkpoint_file(root, stack).read_bytes() == content
 
 
-def test_an_update_that_is_to_change_nothing_is_refused(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_up_rejects_preview_only(engine: Engine, stack: StackRef, world: World) -> None:
     with pytest.raises(EngineError, match="call preview"):
         engine.up(stack, things(a=1), options=Options(preview_only=True))
 

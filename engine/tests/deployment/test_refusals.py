@@ -1,4 +1,4 @@
-"""What the engine cannot do is refused by name before anything changes, as far as that can be known."""
+"""Packages without a provider are rejected as early as possible."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -23,9 +23,7 @@ def with_unsupported() -> None:
     Other("b", pulumi.ResourceOptions(depends_on=[Thing("a")]))
 
 
-def test_updates_without_a_preview_end_at_an_unknown_package_and_record_what_was_created(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_update_stops_at_unknown_package(engine: Engine, stack: StackRef, root: Path) -> None:
     with pytest.raises(UpdateFailed, match="no provider for package 'other'"):
         engine.up(stack, with_unsupported)
 
@@ -34,9 +32,7 @@ def test_updates_without_a_preview_end_at_an_unknown_package_and_record_what_was
 
 
 @pytest.mark.parametrize("kind", ["up", "preview", "refresh", "destroy"])
-def test_a_state_that_needs_an_unknown_package_is_refused_before_the_first_step(
-    stack: StackRef, world: World, root: Path, kind: str
-) -> None:
+def test_rejects_state_with_unknown_package(stack: StackRef, world: World, root: Path, kind: str) -> None:
     both = Engine(FileBackend(root), {"fake": world.provider, "other": world.provider})
     both.up(stack, with_unsupported)
     world.calls.clear()

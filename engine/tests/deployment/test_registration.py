@@ -11,10 +11,8 @@ from engine.tests.fake import FakeCloud, Group, Thing, World
 from tests import states
 
 
-def test_names_that_an_alias_takes_over_cannot_be_registered_as_well(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
-    """Both would go on with the one recorded object: two records of it, or one taken from under the other."""
+def test_rejects_name_claimed_by_alias(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
+    """Otherwise two resources would share one recorded object."""
 
     def program() -> None:
         new = Thing("new", Options(aliases=[pulumi.Alias(name="old")]))
@@ -39,9 +37,7 @@ def test_registering_a_name_twice_is_an_error(engine: Engine, stack: StackRef) -
         engine.up(stack, program)
 
 
-def test_a_child_has_the_provider_of_its_parent_of_the_same_package(
-    world: World, root: Path, stack: StackRef
-) -> None:
+def test_child_inherits_provider_of_same_package(world: World, root: Path, stack: StackRef) -> None:
     def program() -> None:
         parent = Thing("parent", Options(provider=FakeCloud("cloud")))
         Thing("child", Options(parent=parent))
@@ -67,9 +63,7 @@ def test_providers_of_a_component_reach_its_grandchildren(
     assert "::cloud::" in states.named(root, stack, "a")["provider"]
 
 
-def test_options_of_a_parent_are_inherited_unless_the_child_says_otherwise(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_child_inherits_or_overrides_parent_options(engine: Engine, stack: StackRef, root: Path) -> None:
     def program() -> None:
         base = Thing("base")
         group = Group("g", Options(protect=True, retain_on_delete=True, deleted_with=base))

@@ -64,7 +64,7 @@ def engine(world: World, root: Path) -> Engine:
     return Engine(FileBackend(root), {"fake": lambda: PairProvider(world)})
 
 
-def test_a_component_and_its_children_are_registered_by_the_provider(
+def test_provider_registers_component_and_children(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program() -> None:
@@ -100,9 +100,7 @@ def test_children_inherit_from_the_component(
     assert world.configs == [{"region": "north"}]
 
 
-def test_a_component_that_was_renamed_takes_its_children_along(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_renamed_component_keeps_children(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, lambda: Pair("p"))
     world.calls.clear()
 
@@ -112,16 +110,14 @@ def test_a_component_that_was_renamed_takes_its_children_along(
     assert world.names("create") == []
 
 
-def test_a_component_s_output_carries_its_dependencies(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_component_output_carries_dependencies(engine: Engine, stack: StackRef, root: Path) -> None:
     engine.up(stack, lambda: Thing("user", of=Pair("p").first))
 
     first = states.named(root, stack, "p-first")["urn"]
     assert first in states.named(root, stack, "user")["dependencies"]
 
 
-def test_dependencies_of_a_component_are_known_to_its_provider(
-    world: World, root: Path, stack: StackRef
-) -> None:
+def test_provider_receives_component_dependencies(world: World, root: Path, stack: StackRef) -> None:
     seen: list[Goal] = []
 
     class Watching(PairProvider):
@@ -141,26 +137,26 @@ def test_dependencies_of_a_component_are_known_to_its_provider(
     assert repr(seen[0].inputs["size"]) == "Secret([secret])"
 
 
-def test_a_preview_of_a_component_creates_nothing(engine: Engine, stack: StackRef, world: World) -> None:
+def test_component_preview_creates_nothing(engine: Engine, stack: StackRef, world: World) -> None:
     assert engine.preview(stack, lambda: Pair("p")).changes == {"create": 4}
     assert world.resources == {}
 
 
-def test_a_component_that_is_refused_fails_the_run(engine: Engine, stack: StackRef, world: World) -> None:
+def test_rejected_component_fails_run(engine: Engine, stack: StackRef, world: World) -> None:
     with pytest.raises(
         UpdateFailed, match=r"fake:index:Pair resource 'p' has a problem: it does not want to"
     ):
         engine.up(stack, lambda: Pair("p", refuse=True))
 
 
-def test_secrets_in_the_refusal_of_a_component_are_masked(engine: Engine, stack: StackRef) -> None:
+def test_component_error_masks_secrets(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match=r"does not want to: .*\[secret\]") as failure:
         engine.up(stack, lambda: Pair("p", refuse=True, password=pulumi.Output.secret("hunter2")))
 
     assert "hunter2" not in str(failure.value.diagnostics)
 
 
-def test_a_child_that_fails_fails_the_run(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
+def test_failed_child_fails_run(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     world.fail("create", "p-second")
 
     with pytest.raises(UpdateFailed, match="it broke"):

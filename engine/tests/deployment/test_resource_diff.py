@@ -1,4 +1,4 @@
-"""What replaces a resource, whatever its provider says."""
+"""Replacements that do not depend on the provider's diff."""
 
 from pathlib import Path
 from typing import Any
@@ -13,14 +13,12 @@ from tests import states
 Options = pulumi.ResourceOptions
 
 
-def one(opts: Options | None = None, **props: Any) -> Any:
+def single_resource(opts: Options | None = None, **props: Any) -> Any:
     """Return a program with one resource, `a`."""
     return lambda: Thing("a", opts, **props)
 
 
-def test_deleted_with_replaces_a_resource_together_with_the_other(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_deleted_with_propagates_replacement(engine: Engine, stack: StackRef, world: World) -> None:
     def program(version: int) -> Any:
         def run() -> None:
             cluster = Thing("cluster", forced=version)
@@ -33,7 +31,7 @@ def test_deleted_with_replaces_a_resource_together_with_the_other(
     assert engine.up(stack, program(2)).changes == {"same": 1, "replace": 2}
 
 
-def test_a_resource_is_replaced_with_the_one_it_names(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_replace_with_propagates_replacement(engine: Engine, stack: StackRef, root: Path) -> None:
     def program(version: int) -> Any:
         def run() -> None:
             cluster = Thing("cluster", forced=version)
@@ -49,34 +47,33 @@ def test_a_resource_is_replaced_with_the_one_it_names(engine: Engine, stack: Sta
 
 
 def test_a_changed_trigger_replaces(engine: Engine, stack: StackRef, world: World) -> None:
-    engine.up(stack, one(Options(replacement_trigger="one")))
-    assert engine.up(stack, one(Options(replacement_trigger="one"))).changes == {"same": 2}
+    engine.up(stack, single_resource(Options(replacement_trigger="one")))
+    assert engine.up(stack, single_resource(Options(replacement_trigger="one"))).changes == {"same": 2}
 
-    assert engine.up(stack, one(Options(replacement_trigger="two"))).changes == {"same": 1, "replace": 1}
+    assert engine.up(stack, single_resource(Options(replacement_trigger="two"))).changes == {
+        "same": 1,
+        "replace": 1,
+    }
 
 
-def test_a_tainted_resource_is_replaced_and_the_mark_is_gone(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
-    engine.up(stack, one())
+def test_taint_replaces_resource_once(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
+    engine.up(stack, single_resource())
     deployment = engine.export(stack)
     [thing] = [item for item in deployment["deployment"]["resources"] if item["urn"].endswith("::a")]
     thing["taint"] = True
     engine.import_deployment(stack, {**deployment, "version": 4, "features": ["taint"]})
 
-    assert engine.up(stack, one()).changes == {"same": 1, "replace": 1}
+    assert engine.up(stack, single_resource()).changes == {"same": 1, "replace": 1}
     assert "taint" not in states.named(root, stack, "a")
-    assert engine.up(stack, one()).changes == {"same": 2}
+    assert engine.up(stack, single_resource()).changes == {"same": 2}
 
 
-def test_an_unready_resource_is_replaced_where_the_program_says_so(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_replace_on_changes_replaces_unready_resource(engine: Engine, stack: StackRef, world: World) -> None:
     world.fail_partially("create", "a")
-    program = one(Options(replace_on_changes=["*"]))
+    program = single_resource(Options(replace_on_changes=["*"]))
     with pytest.raises(UpdateFailed):
         engine.up(stack, program)
-    world.heal()
+    world.clear_faults()
 
     result = engine.up(stack, program)
 
@@ -84,7 +81,7 @@ def test_an_unready_resource_is_replaced_where_the_program_says_so(
     assert [step.keys for step in result.steps if step.op == "replace"] == [("#initerror",)]
 
 
-def test_a_component_is_replaced_with_the_resource_it_names(engine: Engine, stack: StackRef) -> None:
+def test_replace_with_applies_to_components(engine: Engine, stack: StackRef) -> None:
     def program(forced: int) -> Any:
         def run() -> None:
             Group("g", Options(replace_with=[Thing("a", forced=forced)]))

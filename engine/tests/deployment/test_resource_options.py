@@ -13,13 +13,13 @@ from tests import states
 Options = pulumi.ResourceOptions
 
 
-def one(opts: Options | None = None, **props: Any) -> Any:
+def single_resource(opts: Options | None = None, **props: Any) -> Any:
     """Return a program with one resource, `a`."""
     return lambda: Thing("a", opts, **props)
 
 
-def nothing() -> None:
-    """Be a program without resources."""
+def empty_program() -> None:
+    """Declares no resources."""
 
 
 def existing(world: World) -> set[str]:
@@ -27,7 +27,7 @@ def existing(world: World) -> set[str]:
     return {id_.rsplit("-", 1)[0] for id_ in world.resources}
 
 
-def test_a_protected_resource_stays_with_what_it_needs_while_others_are_deleted(
+def test_protect_keeps_resource_and_dependencies(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program(protect: bool) -> Any:
@@ -40,12 +40,12 @@ def test_a_protected_resource_stays_with_what_it_needs_while_others_are_deleted(
 
     engine.up(stack, program(True))
     with pytest.raises(UpdateFailed, match="Thing::safe' cannot be deleted because it is protected"):
-        engine.up(stack, nothing)
+        engine.up(stack, empty_program)
     assert existing(world) == {"base", "safe"}
     states.assert_sound(root, stack)
 
     engine.up(stack, program(False))
-    engine.up(stack, nothing)
+    engine.up(stack, empty_program)
     assert existing(world) == set()
 
 
@@ -61,22 +61,20 @@ def test_a_protected_resource_stays_with_what_it_needs_while_others_are_deleted(
         pytest.param("added", {"size": 1, "data": {"x": 1, "y": [1, 2]}, "added": 1}, id="an added property"),
     ],
 )
-def test_ignored_changes_are_no_changes(
+def test_ignore_changes_suppresses_diff(
     engine: Engine, stack: StackRef, root: Path, path: str, changed: dict[str, Any]
 ) -> None:
     original = {"size": 1, "data": {"x": 1, "y": [1, 2]}}
-    engine.up(stack, one(**original))
+    engine.up(stack, single_resource(**original))
 
-    result = engine.up(stack, one(Options(ignore_changes=[path]), **changed))
+    result = engine.up(stack, single_resource(Options(ignore_changes=[path]), **changed))
 
     assert result.changes == {"same": 2}
     assert states.named(root, stack, "a")["inputs"] == original
-    assert engine.up(stack, one(**changed)).changes == {"same": 1, "update": 1}
+    assert engine.up(stack, single_resource(**changed)).changes == {"same": 1, "update": 1}
 
 
-def test_a_preview_shows_the_replacement_that_protection_forbids(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_preview_reports_protected_replacements(engine: Engine, stack: StackRef, world: World) -> None:
     def program(forced: int) -> Any:
         def run() -> None:
             Thing("a", Options(protect=True), forced=forced)
@@ -94,9 +92,7 @@ def test_a_preview_shows_the_replacement_that_protection_forbids(
     assert summary["resourceChanges"] == {"same": 1, "replace": 2}
 
 
-def test_the_leftover_of_a_replacement_takes_nothing_along_that_is_in_the_new_one(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_deleted_with_ignores_replaced_instance(engine: Engine, stack: StackRef, world: World) -> None:
     def program(cluster: int, *, inside: bool) -> Any:
         def run() -> None:
             host = Thing("cluster", forced=cluster)
@@ -109,7 +105,7 @@ def test_the_leftover_of_a_replacement_takes_nothing_along_that_is_in_the_new_on
     world.fail("delete", "cluster")
     with pytest.raises(UpdateFailed):
         engine.up(stack, program(2, inside=True))
-    world.heal()
+    world.clear_faults()
 
     engine.up(stack, program(2, inside=False))
 

@@ -1,4 +1,4 @@
-"""The package `pulumi`: references to other stacks, stashes, and functions that look into states."""
+"""The built-in `pulumi` package: stack references, stashes and state lookups."""
 
 import json
 from collections.abc import Callable
@@ -15,7 +15,7 @@ from tests import states
 BASE = StackRef("infra", "prod")
 
 
-def exporting(**outputs: Any) -> Callable[[], None]:
+def exporting_program(**outputs: Any) -> Callable[[], None]:
     def program() -> None:
         for name, value in outputs.items():
             pulumi.export(name, pulumi.Output.secret(value[1]) if isinstance(value, tuple) else value)
@@ -23,7 +23,7 @@ def exporting(**outputs: Any) -> Callable[[], None]:
     return program
 
 
-def reading(name: str = "organization/infra/prod") -> Callable[[], None]:
+def reading_program(name: str = "organization/infra/prod") -> Callable[[], None]:
     """A program that exports what it finds in the other stack."""
 
     async def program() -> None:
@@ -37,10 +37,10 @@ def reading(name: str = "organization/infra/prod") -> Callable[[], None]:
     return program  # type: ignore[return-value]
 
 
-def test_another_stack_s_outputs_are_read(engine: Engine, stack: StackRef) -> None:
-    engine.up(BASE, exporting(region="north", password=("secret", "pa55")))
+def test_reads_outputs_of_another_stack(engine: Engine, stack: StackRef) -> None:
+    engine.up(BASE, exporting_program(region="north", password=("secret", "pa55")))
 
-    result = engine.up(stack, reading())
+    result = engine.up(stack, reading_program())
 
     assert result.outputs == {"region": "north", "password": "pa55"}
     assert result.secret_names == {"password"}
@@ -48,8 +48,8 @@ def test_another_stack_s_outputs_are_read(engine: Engine, stack: StackRef) -> No
 
 
 def test_a_reference_is_recorded_as_pulumi_does(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(BASE, exporting(region="north", password=("secret", "pa55")))
-    engine.up(stack, reading())
+    engine.up(BASE, exporting_program(region="north", password=("secret", "pa55")))
+    engine.up(stack, reading_program())
 
     state = states.named(root, stack, "other")
     assert state["type"] == "pulumi:pulumi:StackReference"
@@ -63,11 +63,11 @@ def test_a_reference_is_recorded_as_pulumi_does(engine: Engine, stack: StackRef,
     states.assert_sound(root, stack)
 
 
-def test_secrets_of_another_stack_are_encrypted_with_the_reader_s_salt(
+def test_referenced_secrets_are_reencrypted(
     make_engine: Callable[..., Engine], stack: StackRef, root: Path
 ) -> None:
-    make_engine().up(BASE, exporting(password=("secret", "pa55")))
-    make_engine().up(stack, exporting(own=("secret", "x")))  # has a salt of its own now
+    make_engine().up(BASE, exporting_program(password=("secret", "pa55")))
+    make_engine().up(stack, exporting_program(own=("secret", "x")))  # has a salt of its own now
 
     def program() -> None:
         pulumi.export("password", pulumi.StackReference("other", BASE.full_name).outputs["password"])
@@ -83,32 +83,30 @@ def test_secrets_of_another_stack_are_encrypted_with_the_reader_s_salt(
 
 
 def test_an_unchanged_reference_writes_nothing(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(BASE, exporting(region="north", password=("secret", "pa55")))
-    engine.up(stack, reading())
+    engine.up(BASE, exporting_program(region="north", password=("secret", "pa55")))
+    engine.up(stack, reading_program())
     before = states.checkpoint_file(root, stack).read_bytes()
 
-    assert engine.up(stack, reading()).changes == {"same": 1}
+    assert engine.up(stack, reading_program()).changes == {"same": 1}
     assert states.named(root, stack, "other") in json.loads(before)["checkpoint"]["latest"]["resources"]
 
 
-def test_changed_outputs_are_seen_in_the_next_run(engine: Engine, stack: StackRef) -> None:
-    engine.up(BASE, exporting(region="north"))
-    engine.up(stack, reading())
-    engine.up(BASE, exporting(region="south"))
+def test_next_run_sees_changed_outputs(engine: Engine, stack: StackRef) -> None:
+    engine.up(BASE, exporting_program(region="north"))
+    engine.up(stack, reading_program())
+    engine.up(BASE, exporting_program(region="south"))
 
-    result = engine.up(stack, reading())
+    result = engine.up(stack, reading_program())
 
     assert result.outputs["region"] == "south"
     assert result.changes == {"same": 1, "read": 1}
 
 
 @pytest.mark.parametrize("name", ["base", "organization/base", "organization/proj/base"])
-def test_a_stack_of_the_same_project_may_be_named_in_short(
-    engine: Engine, stack: StackRef, name: str
-) -> None:
-    engine.up(StackRef("proj", "base"), exporting(region="north"))
+def test_accepts_short_stack_names(engine: Engine, stack: StackRef, name: str) -> None:
+    engine.up(StackRef("proj", "base"), exporting_program(region="north"))
 
-    assert engine.up(stack, reading(name)).outputs["region"] == "north"
+    assert engine.up(stack, reading_program(name)).outputs["region"] == "north"
 
 
 @pytest.mark.parametrize(
@@ -119,18 +117,18 @@ def test_a_stack_of_the_same_project_may_be_named_in_short(
         ("a/b/c/d", "is not a valid stack name"),
     ],
 )
-def test_a_stack_that_cannot_be_found_is_named(engine: Engine, stack: StackRef, name: str, text: str) -> None:
+def test_reports_invalid_stack_reference(engine: Engine, stack: StackRef, name: str, text: str) -> None:
     with pytest.raises(UpdateFailed, match=text):
         engine.up(stack, lambda: pulumi.StackReference("other", name))
 
 
 def test_a_preview_reads_references_too(engine: Engine, stack: StackRef) -> None:
-    engine.up(BASE, exporting(region="north"))
+    engine.up(BASE, exporting_program(region="north"))
 
-    assert engine.preview(stack, reading()).changes == {"create": 1, "read": 1}
+    assert engine.preview(stack, reading_program()).changes == {"create": 1, "read": 1}
 
 
-def test_a_preview_does_not_read_a_stack_whose_name_is_not_known(engine: Engine, stack: StackRef) -> None:
+def test_preview_skips_reference_with_unknown_name(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         other = pulumi.StackReference("other", Thing("a").answer)  # type: ignore[arg-type]
         Thing("b", region=other.get_output("region"))
@@ -138,9 +136,9 @@ def test_a_preview_does_not_read_a_stack_whose_name_is_not_known(engine: Engine,
     assert engine.preview(stack, program).changes["create"] == 3
 
 
-def test_a_reference_is_not_deleted_but_forgotten(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(BASE, exporting(region="north"))
-    engine.up(stack, reading())
+def test_destroy_keeps_referenced_stack(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(BASE, exporting_program(region="north"))
+    engine.up(stack, reading_program())
 
     engine.destroy(stack)
 
@@ -166,22 +164,22 @@ def test_a_stash_keeps_its_first_value(engine: Engine, stack: StackRef, root: Pa
     assert engine.outputs(stack).secret_names == {"kept", "given"}
 
 
-def test_a_stash_without_a_value_is_refused(engine: Engine, stack: StackRef) -> None:
+def test_rejects_stash_without_input(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match="missing required property 'input'"):
         engine.up(stack, lambda: pulumi.Stash("kept"))
 
 
-def test_a_resource_of_the_run_is_found_by_its_urn(engine: Engine, stack: StackRef) -> None:
+def test_get_resource_finds_registered_urn(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         thing = Thing("a", computed=True)
-        found = pulumi.runtime.invoke_output("pulumi:pulumi:getResource", {"urn": thing.urn})
-        pulumi.export("id", found.apply(lambda it: it["id"]))
-        pulumi.export("answer", found.apply(lambda it: it["state"]["answer"]))
+        resource = pulumi.runtime.invoke_output("pulumi:pulumi:getResource", {"urn": thing.urn})
+        pulumi.export("id", resource.apply(lambda it: it["id"]))
+        pulumi.export("answer", resource.apply(lambda it: it["state"]["answer"]))
 
     assert engine.up(stack, program).outputs == {"id": "a-1", "answer": "42"}
 
 
-def test_a_resource_object_can_be_made_of_a_urn(engine: Engine, stack: StackRef) -> None:
+def test_rehydrates_resource_from_urn(engine: Engine, stack: StackRef) -> None:
     class Seen(pulumi.CustomResource):
         answer: pulumi.Output[str]
 
@@ -195,7 +193,7 @@ def test_a_resource_object_can_be_made_of_a_urn(engine: Engine, stack: StackRef)
     assert engine.up(stack, program).outputs == {"answer": "42"}
 
 
-def test_a_urn_that_is_not_registered_is_an_error_of_the_function(engine: Engine, stack: StackRef) -> None:
+def test_get_resource_rejects_unknown_urn(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
         pulumi.runtime.invoke("pulumi:pulumi:getResource", {"urn": "urn:pulumi:dev::proj::x:y:Z::gone"})
 

@@ -1,4 +1,4 @@
-"""Targets, excludes and forced replacements: what an operation touches, and what it leaves as it is."""
+"""Targets, excludes and forced replacements."""
 
 from pathlib import Path
 from typing import Any
@@ -59,13 +59,11 @@ def sizes(world: World) -> dict[str, Any]:
         pytest.param("**Thing::.", False, id="a dot is a dot"),
     ],
 )
-def test_patterns_match_as_those_of_the_cli_do(pattern: str, matched: bool) -> None:
+def test_patterns_match_like_pulumi(pattern: str, matched: bool) -> None:
     assert Patterns([pattern]).match(urn("a")) is matched
 
 
-def test_a_preview_announces_what_a_targeted_update_then_does(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_targeted_preview_matches_update(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, things("gone", a=1, b=1))
     options = Options(targets=(urn("a"), urn("gone")))
 
@@ -75,9 +73,7 @@ def test_a_preview_announces_what_a_targeted_update_then_does(
     assert engine.up(stack, things(a=2, b=2), options=options).changes == preview.changes
 
 
-def test_a_target_that_needs_an_untargeted_new_resource_fails(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_target_with_uncreated_dependency_fails(engine: Engine, stack: StackRef, world: World) -> None:
     options = Options(targets=(urn("c"),))
 
     with pytest.raises(UpdateFailed, match=r"depends on .*::b' which was not specified in --target list"):
@@ -88,7 +84,7 @@ def test_a_target_that_needs_an_untargeted_new_resource_fails(
     assert world.names("create") == []
 
 
-def test_dependencies_of_a_target_are_recorded_before_it(
+def test_untargeted_dependencies_stay_in_state(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     """The untargeted `b` needs `a`, which the program no longer has; `a` is no target and has to stay."""
@@ -102,9 +98,7 @@ def test_dependencies_of_a_target_are_recorded_before_it(
     assert engine.up(stack, chain(2)).changes == {"same": 2, "update": 2}
 
 
-def test_dependencies_of_an_excluded_resource_are_not_deleted(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_exclude_protects_dependencies_from_deletion(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, chain(1))
 
     engine.destroy(stack, options=Options(excludes=(urn("b"),)))
@@ -112,9 +106,7 @@ def test_dependencies_of_an_excluded_resource_are_not_deleted(
     assert sizes(world) == {"a": 1, "b": 1}
 
 
-def test_an_unknown_target_fails_a_destroy_before_anything_is_deleted(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_unknown_target_fails_destroy_early(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, things("a"))
 
     with pytest.raises(UpdateFailed, match=r"::none' could not be found in the stack"):
@@ -123,7 +115,7 @@ def test_an_unknown_target_fails_a_destroy_before_anything_is_deleted(
     assert world.names("delete") == []
 
 
-def test_outputs_of_what_was_not_created_are_told_as_unknown(engine: Engine, stack: StackRef) -> None:
+def test_skipped_resource_outputs_are_unknown(engine: Engine, stack: StackRef) -> None:
     seen: list[str] = []
 
     def program() -> None:
@@ -145,7 +137,7 @@ def test_an_unknown_replacement_fails_before_the_run(engine: Engine, stack: Stac
     assert world.calls == []
 
 
-def test_a_target_that_an_untargeted_resource_needs_stays_and_fails(
+def test_cannot_delete_target_with_untargeted_dependent(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, chain(1))
@@ -167,7 +159,7 @@ def test_a_component_can_be_replaced_by_force(engine: Engine, stack: StackRef) -
     assert result.changes == {"same": 1, "replace": 1}
 
 
-def test_children_of_an_untargeted_component_can_be_targets(
+def test_can_target_child_of_untargeted_component(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program(size: int) -> Any:
@@ -200,7 +192,7 @@ def test_providers_are_always_included(engine: Engine, stack: StackRef, world: W
     assert world.configs[-1] == {"note": "y"}
 
 
-def test_targets_without_any_cover_everything() -> None:
+def test_empty_targets_cover_everything() -> None:
     state = ResourceState(urn=urn("a"), custom=True, type="fake:index:Thing")
 
     assert Targets(Options()).covers(state)

@@ -13,7 +13,7 @@ from pulumi import ResourceOptions as Options
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.deployment import transforms
-from engine.tests.fake import FakeCloud, Group, Thing, Transform, World, adding
+from engine.tests.fake import FakeCloud, Group, Thing, Transform, World, add_props_transform
 from engine.values import wire
 from engine.values.model import UNKNOWN, secret
 from tests import states
@@ -41,20 +41,22 @@ values = st.recursive(
     st.dictionaries(texts, values, max_size=4),
     st.dictionaries(texts, st.sets(st.text(min_size=1)), max_size=4),
 )
-def test_transforms_get_the_properties_that_were_registered(
+def test_transforms_receive_registered_properties(
     properties: dict[str, Any], dependencies: dict[str, set[str]]
 ) -> None:
-    found: dict[str, set[str]] = {}
+    actual_dependencies: dict[str, set[str]] = {}
 
-    assert wire.from_struct(transforms.outputs(properties, dependencies), found) == properties
-    assert found == {key: urns for key, urns in dependencies.items() if urns and key in properties}
+    assert wire.from_struct(transforms.outputs(properties, dependencies), actual_dependencies) == properties
+    assert actual_dependencies == {
+        key: urns for key, urns in dependencies.items() if urns and key in properties
+    }
 
 
 def test_a_transform_changes_the_properties(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     def program() -> None:
-        Thing("a", Options(transforms=[adding(size=2)]), size=1, colour="red")
+        Thing("a", Options(transforms=[add_props_transform(size=2)]), size=1, colour="red")
 
     engine.up(stack, program)
 
@@ -62,9 +64,7 @@ def test_a_transform_changes_the_properties(
     assert engine.up(stack, program).changes == {"same": 2}
 
 
-def test_transforms_run_from_the_resource_up_to_the_stack(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_transforms_run_from_resource_to_stack(engine: Engine, stack: StackRef, root: Path) -> None:
     def tracing(tag: str) -> Transform:
         def transform(args: ResourceTransformArgs) -> ResourceTransformResult | None:
             if args.custom:
@@ -85,12 +85,10 @@ def test_transforms_run_from_the_resource_up_to_the_stack(
     assert states.named(root, stack, "a")["inputs"]["trace"] == "12ios"
 
 
-def test_a_stack_s_transform_reaches_only_what_is_registered_after_it(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_stack_transform_applies_to_later_resources(engine: Engine, stack: StackRef, root: Path) -> None:
     def program() -> None:
         Thing("before")
-        pulumi.runtime.register_resource_transform(adding(size=1))
+        pulumi.runtime.register_resource_transform(add_props_transform(size=1))
         Thing("after")
 
     engine.up(stack, program)
@@ -169,7 +167,7 @@ def test_options_reach_a_transform_and_survive_it(engine: Engine, stack: StackRe
     assert opts.aliases[1] == "urn:pulumi:dev::proj::fake:index:Thing::older"
 
 
-def test_an_alias_that_a_transform_adds_is_found(engine: Engine, stack: StackRef, world: World) -> None:
+def test_honours_alias_from_transform(engine: Engine, stack: StackRef, world: World) -> None:
     engine.up(stack, lambda: Thing("old", size=1))
     world.calls.clear()
 
@@ -180,7 +178,7 @@ def test_an_alias_that_a_transform_adds_is_found(engine: Engine, stack: StackRef
     assert world.names("create") == []
 
 
-def test_a_provider_that_a_transform_sets_is_used(engine: Engine, stack: StackRef, world: World) -> None:
+def test_honours_provider_from_transform(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         cloud = FakeCloud("cloud", region="north")
         Thing("a", Options(transforms=[with_options(provider=cloud)]))
@@ -190,9 +188,7 @@ def test_a_provider_that_a_transform_sets_is_used(engine: Engine, stack: StackRe
     assert world.configs == [{"region": "north"}]
 
 
-def test_a_dependency_that_a_transform_adds_is_kept_to(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_honours_dependency_from_transform(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     def program() -> None:
         base = Thing("base")
         Thing("a", Options(transforms=[with_options(depends_on=[base])]))
@@ -209,7 +205,12 @@ def test_secrets_and_dependencies_pass_through_a_transform(
 ) -> None:
     def program() -> None:
         base = Thing("base")
-        Thing("a", Options(transforms=[adding(size=1)]), of=base.id, key=pulumi.Output.secret("k3y"))
+        Thing(
+            "a",
+            Options(transforms=[add_props_transform(size=1)]),
+            of=base.id,
+            key=pulumi.Output.secret("k3y"),
+        )
 
     engine.up(stack, program)
 
@@ -221,25 +222,30 @@ def test_secrets_and_dependencies_pass_through_a_transform(
     assert state["dependencies"] == [base["urn"]]
 
 
-def test_a_secret_within_what_one_transform_returned_makes_the_whole_secret_to_the_next(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
-    """As with Pulumi's own engine and this SDK; the state would differ otherwise."""
+def test_nested_secret_propagates_between_transforms(engine: Engine, stack: StackRef, root: Path) -> None:
+    """Matches Pulumi's engine with this SDK. Otherwise the states would differ."""
 
     def wrapping(args: ResourceTransformArgs) -> ResourceTransformResult:
         return ResourceTransformResult({"box": {"key": args.props["key"]}}, args.opts)
 
     def program() -> None:
-        Thing("a", Options(transforms=[wrapping, adding(size=1)]), key=pulumi.Output.secret("k3y"))
+        Thing(
+            "a", Options(transforms=[wrapping, add_props_transform(size=1)]), key=pulumi.Output.secret("k3y")
+        )
 
     engine.up(stack, program)
 
     assert "ciphertext" in states.named(root, stack, "a")["inputs"]["box"]
 
 
-def test_unknowns_pass_through_a_transform_in_a_preview(engine: Engine, stack: StackRef) -> None:
+def test_unknowns_pass_through_transform(engine: Engine, stack: StackRef) -> None:
     def program() -> None:
-        Thing("a", Options(transforms=[adding(size=1)]), of=Thing("base").id, list=[Thing("c").answer])
+        Thing(
+            "a",
+            Options(transforms=[add_props_transform(size=1)]),
+            of=Thing("base").id,
+            list=[Thing("c").answer],
+        )
 
     assert engine.preview(stack, program).changes == {"create": 4}
 
@@ -266,7 +272,7 @@ def test_a_transform_that_raises_fails_the_run(engine: Engine, stack: StackRef, 
     assert world.resources == {}
 
 
-def test_an_invoke_s_provider_is_transformed(engine: Engine, stack: StackRef, world: World) -> None:
+def test_transform_sets_invoke_provider(engine: Engine, stack: StackRef, world: World) -> None:
     def program() -> None:
         cloud = FakeCloud("cloud", region="north")
 
@@ -281,7 +287,7 @@ def test_an_invoke_s_provider_is_transformed(engine: Engine, stack: StackRef, wo
     assert engine.up(stack, program).outputs == {"region": "north"}
 
 
-def test_an_invoke_transform_that_raises_fails_the_run(engine: Engine, stack: StackRef) -> None:
+def test_raising_invoke_transform_fails_run(engine: Engine, stack: StackRef) -> None:
     def transform(args: InvokeTransformArgs) -> None:
         raise ValueError("not this one")
 

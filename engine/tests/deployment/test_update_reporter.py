@@ -1,4 +1,4 @@
-"""What an operation leaves in the history."""
+"""History entries of operations."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from engine import Engine, EngineError, FileBackend, StackRef
 from engine.tests.fake import Thing, World
 
 
-def test_history_tells_who_deployed_and_what_failed(root: Path, stack: StackRef, world: World) -> None:
+def test_history_records_environment_and_failure(root: Path, stack: StackRef, world: World) -> None:
     engine = Engine(
         FileBackend(root), {"fake": world.provider}, environment={"git.head": "abc", "exec.kind": "cli"}
     )

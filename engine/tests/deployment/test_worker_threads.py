@@ -1,4 +1,4 @@
-"""Threads: however many calls wait for each other, one goes on."""
+"""Calls that wait for each other do not deadlock the worker threads."""
 
 from collections.abc import Callable
 
@@ -10,12 +10,12 @@ from engine import Engine, StackRef
 from engine.tests.fake import Thing, World
 
 
-def test_transforms_that_call_providers_do_not_keep_each_other_from_threads(
+def test_transforms_with_invokes_do_not_deadlock(
     make_engine: Callable[..., Engine], stack: StackRef, world: World
 ) -> None:
     async def transform(args: ResourceTransformArgs) -> ResourceTransformResult:
-        answer = pulumi.runtime.invoke_output("fake:index:sum", {"numbers": [1, 2]})
-        return ResourceTransformResult({**args.props, "sum": answer.apply(lambda it: it["sum"])}, args.opts)
+        result = pulumi.runtime.invoke_output("fake:index:sum", {"numbers": [1, 2]})
+        return ResourceTransformResult({**args.props, "sum": result.apply(lambda it: it["sum"])}, args.opts)
 
     def program() -> None:
         for number in range(8):
@@ -26,7 +26,7 @@ def test_transforms_that_call_providers_do_not_keep_each_other_from_threads(
     assert [resource["sum"] for resource in world.resources.values()] == [3] * 8
 
 
-def test_more_resources_than_threads_are_created_without_a_standstill(
+def test_more_resources_than_threads_do_not_deadlock(
     make_engine: Callable[..., Engine], stack: StackRef, world: World
 ) -> None:
     engine = make_engine(parallel=2)

@@ -1,4 +1,4 @@
-"""What has to agree between a recorded entry of a state and ours, and what may differ."""
+"""Compares the engine's state entries with those that Pulumi recorded."""
 
 import json
 from typing import Any
@@ -7,8 +7,8 @@ from engine.results import StepRecord
 
 Json = dict[str, Any]
 
-_OF_THE_RUN = ("created", "modified", "provider", "sourcePosition", "stackTrace")
-_OF_THE_SERVER = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
+_RUN_SPECIFIC_FIELDS = ("created", "modified", "provider", "sourcePosition", "stackTrace")
+_SERVER_FIELDS = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
 _ASSIGNED = (
     "clusterIP",
     "clusterIPs",
@@ -20,15 +20,15 @@ _ASSIGNED = (
 _UNITS = {"": 1.0, "m": 1e-3, "k": 1e3, "M": 1e6, "Ki": 2.0**10, "Mi": 2.0**20, "Gi": 2.0**30}
 
 
-def told(steps: tuple[StepRecord, ...]) -> list[Json]:
-    """Return the steps in the words of the golden files.
+def golden_steps(steps: tuple[StepRecord, ...]) -> list[Json]:
+    """Returns the steps in the format of the golden files.
 
-    Without those that stay the same, and without components, the stack and providers.
+    Omits unchanged resources, components, the stack and providers.
     """
-    return [_told(step) for step in steps if step.op != "same" and step.type.startswith("kubernetes:")]
+    return [_golden_step(step) for step in steps if step.op != "same" and step.type.startswith("kubernetes:")]
 
 
-def _told(step: StepRecord) -> Json:
+def _golden_step(step: StepRecord) -> Json:
     row: Json = {"name": step.urn.split("::")[-1], "op": step.op}
     if step.keys:
         row["keys"] = list(step.keys)
@@ -40,23 +40,23 @@ def _told(step: StepRecord) -> Json:
 
 
 def comparable(entry: Json) -> Json:
-    """Return an entry of a state without what differs from run to run.
+    """Returns a state entry without the values that differ between runs.
 
-    Times, uids, versions, minted names and field managers, ciphertexts, and what servers and controllers
-    assign.
+    These are times, UIDs, versions, generated names and field managers, ciphertexts, and values that servers
+    and controllers assign.
     """
-    kept = _plain({key: value for key, value in entry.items() if key not in _OF_THE_RUN})
-    outputs = kept["outputs"]
+    normalized = _scrub({key: value for key, value in entry.items() if key not in _RUN_SPECIFIC_FIELDS})
+    outputs = normalized["outputs"]
     manager = outputs.pop("__fieldManager")
     outputs.pop("status", None)
-    kept["managed"] = sorted(
+    normalized["managed"] = sorted(
         (item["operation"], "its own" if item["manager"] == manager else item["manager"])
         for item in outputs["metadata"].get("managedFields", [])
         if item["manager"].startswith("pulumi")
     )
-    for key in _OF_THE_SERVER:
+    for key in _SERVER_FIELDS:
         outputs["metadata"].pop(key, None)
-    return _without_made_up_name(kept)
+    return _normalize_generated_name(normalized)
 
 
 def differences(ours: Any, theirs: Any, path: str = "") -> list[str]:
@@ -84,15 +84,15 @@ def _amount(text: Any) -> float:
     return float(number) * _UNITS.get(str(text)[len(number) :], float("nan"))
 
 
-def _plain(value: Any) -> Any:
+def _scrub(value: Any) -> Any:
     if isinstance(value, dict):
         if "ciphertext" in value:
             return "[secret]"
-        return {key: _plain(item) for key, item in value.items() if key not in _ASSIGNED}
-    return [_plain(item) for item in value] if isinstance(value, list) else value
+        return {key: _scrub(item) for key, item in value.items() if key not in _ASSIGNED}
+    return [_scrub(item) for item in value] if isinstance(value, list) else value
 
 
-def _without_made_up_name(entry: Json) -> Json:
+def _normalize_generated_name(entry: Json) -> Json:
     name = entry["id"].split("/")[-1]
     if not name.startswith("configmap-autonamed-"):
         return entry

@@ -1,4 +1,4 @@
-"""Where golden stacks are put: the real API server, and the local platform's."""
+"""Clusters for golden stacks: a real API server and the emulator's."""
 
 import asyncio
 import contextlib
@@ -15,8 +15,8 @@ from emulator.apiserver.server import ApiServer
 from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import Tokens
 from engine.kubernetes import KubernetesProviders
-from engine.tests.golden.program import placed
-from engine.tests.golden.site import Site, recorded
+from engine.tests.golden.program import to_namespace
+from engine.tests.golden.site import GoldenStack, recorded
 from kubernetes_client.rest import Client
 
 
@@ -30,12 +30,12 @@ class Cluster:
     only: tuple[str, ...] = ()
 
 
-MakeSite = Callable[[], Site]
+MakeSite = Callable[[], GoldenStack]
 
 
 @pytest.fixture(autouse=True)
 def quick_keys() -> None:
-    """Keys are derived as Pulumi does it, which opens these states."""
+    """Keeps Pulumi's real key derivation, which is needed to decrypt the recorded states."""
 
 
 @pytest.fixture(scope="session")
@@ -57,23 +57,23 @@ def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]
     params=[pytest.param("real_cluster", marks=pytest.mark.cluster), "local_cluster"],
 )
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """Each API server in turn; it is the one that $KUBECONFIG names."""
-    found: Cluster = request.getfixturevalue(request.param)
+    """Each API server in turn, with $KUBECONFIG pointing to it."""
+    selected: Cluster = request.getfixturevalue(request.param)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("KUBECONFIG", found.kubeconfig)
-        yield found
+        patch.setenv("KUBECONFIG", selected.kubeconfig)
+        yield selected
 
 
 @pytest.fixture(scope="module")
 def make_site(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[MakeSite]:
-    """Make golden stacks on the cluster, each in a namespace of its own; they are gone afterwards."""
+    """Creates golden stacks, each in its own namespace, and deletes them afterwards."""
     with contextlib.ExitStack() as stack:
 
-        def make() -> Site:
+        def make() -> GoldenStack:
             folder, namespace = tmp_path_factory.mktemp("golden"), f"golden-{secrets.token_hex(4)}"
-            site = Site(folder, cluster.client, cluster.providers, namespace, cluster.only)
+            site = GoldenStack(folder, cluster.client, cluster.providers, namespace, cluster.only)
             stack.callback(site.clear)
-            other = {"metadata": {"name": placed("default", namespace)}}
+            other = {"metadata": {"name": to_namespace("default", namespace)}}
             cluster.client.create("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", **other})
             return site
 

@@ -1,7 +1,7 @@
-"""Named changes to single parts of the golden program.
+"""Named edits to single parts of the golden program.
 
-`EDITS` maps a part to those whose effects the golden files hold, `MORE_EDITS` to others. An edit changes the
-part's keyword arguments in place.
+The golden files record the effects of `EDITS`, but not of `MORE_EDITS`. An edit changes the part's keyword
+arguments in place.
 """
 
 from collections.abc import Callable
@@ -29,8 +29,8 @@ def at(path: str, value: object) -> Edit:
     return edit
 
 
-def awaited(image: str, seconds: int) -> Edit:
-    """An edit of the deployment: another image, and to wait that long for it to get ready."""
+def await_image(image: str, seconds: int) -> Edit:
+    """Returns an edit that sets the Deployment's image and its readiness timeout."""
 
     def edit(arguments):
         arguments["metadata"]["annotations"] = {"pulumi.com/timeoutSeconds": str(seconds)}
@@ -287,4 +287,4 @@ MORE_EDITS: dict[str, dict[str, Edit]] = {
         "type-changed": at("spec.type", "github"),
     },
 }
-"""Edits that are not in the golden files. Between them every part is changed in ways of its own."""
+"""Edits that are not in the golden files. They cover every part."""

@@ -338,35 +338,38 @@ def parts():
     }
 
 
-def placed(value: Any, namespace: str) -> Any:
-    """Return golden values as they are in another namespace than `golden`; `default` has its own stand-in."""
+def to_namespace(value: Any, namespace: str) -> Any:
+    """Maps golden values from the namespace `golden` to another one.
+
+    The namespace `default` maps to its own substitute.
+    """
     if isinstance(value, dict):
-        return {key: placed(item, namespace) for key, item in value.items()}
+        return {key: to_namespace(item, namespace) for key, item in value.items()}
     if isinstance(value, list):
-        return [placed(item, namespace) for item in value]
+        return [to_namespace(item, namespace) for item in value]
     if not isinstance(value, str):
         return value
-    for golden, here in _places(namespace):
+    for golden, here in _name_mapping(namespace):
         if value == golden or value.startswith(f"{golden}/"):
             return here + value.removeprefix(golden)
     return value
 
 
-def golden(value: Any, namespace: str) -> Any:
-    """Return values from another namespace as they would be in `golden`."""
+def from_namespace(value: Any, namespace: str) -> Any:
+    """Maps values from another namespace back to `golden`."""
     if isinstance(value, dict):
-        return {key: golden(item, namespace) for key, item in value.items()}
+        return {key: from_namespace(item, namespace) for key, item in value.items()}
     if isinstance(value, list):
-        return [golden(item, namespace) for item in value]
+        return [from_namespace(item, namespace) for item in value]
     if not isinstance(value, str):
         return value
-    for there, here in _places(namespace):
+    for there, here in _name_mapping(namespace):
         if value == here or value.startswith(f"{here}/"):
             return there + value.removeprefix(here)
     return value
 
 
-def _places(namespace: str) -> list[tuple[str, str]]:
+def _name_mapping(namespace: str) -> list[tuple[str, str]]:
     return [
         (NS, namespace),
         ("default", f"{namespace}-default"),
@@ -385,25 +388,27 @@ def program(
 
     `change` maps parts to edits that have no name.
     """
-    named = {
+    named_edits = {
         part: {**EDITS.get(part, {}), **MORE_EDITS.get(part, {})}[edit]
         for part, edit in (edits or {}).items()
     }
-    wanted = {**named, **(change or {})}
+    all_edits = {**named_edits, **(change or {})}
 
     def run() -> None:
         group = Group("golden")
-        made: dict[str, pulumi.CustomResource] = {}
+        resources: dict[str, pulumi.CustomResource] = {}
         for name, (kind, arguments) in parts().items():
             if only and name not in only and name != "namespace":
                 continue
-            if name in wanted:
-                wanted[name](arguments)
-            options = pulumi.ResourceOptions(parent=group, depends_on=[made["namespace"]] if made else [])
-            made[name] = kind(name, opts=options, **placed(arguments, namespace))
-        if "configmap" in made:
-            pulumi.export("configmap", made["configmap"].metadata["name"])
-        if "secret" in made:
-            pulumi.export("password", made["secret"].data)
+            if name in all_edits:
+                all_edits[name](arguments)
+            options = pulumi.ResourceOptions(
+                parent=group, depends_on=[resources["namespace"]] if resources else []
+            )
+            resources[name] = kind(name, opts=options, **to_namespace(arguments, namespace))
+        if "configmap" in resources:
+            pulumi.export("configmap", resources["configmap"].metadata["name"])
+        if "secret" in resources:
+            pulumi.export("password", resources["secret"].data)
 
     return run

@@ -1,8 +1,8 @@
-"""A process of its own in which Pulumi's own engine works on the golden stack, by the Automation API.
+"""Runs Pulumi's own engine on the golden stack through the Automation API, as a subprocess.
 
-Arguments: preview, up or refresh; the backend's folder; the namespace; and the edits by part as JSON. Prints
-one JSON object: `changes`, `steps` (what does not stay the same: name, op, keys, detailed) and `failed` (the
-names of resources with errors, or the text of any other error).
+Arguments: the operation (preview, up or refresh), the backend folder, the namespace, and the edits by part as
+JSON. Prints one JSON object with `changes`, `steps` (name, op, keys and detailed of each change) and `failed`
+(the names of failed resources, or the text of any other error).
 """
 
 import json
@@ -11,14 +11,14 @@ from typing import Any
 
 from pulumi import automation
 
-from engine.tests.golden.program import golden, program
+from engine.tests.golden.program import from_namespace, program
 from engine.tests.golden.site import PASSPHRASE, STACK
 
 _SAME = {"same", "refresh"}
 
 
 def main(verb: str, folder: str, namespace: str, edits: str) -> None:
-    """Carry the operation out and print what it did."""
+    """Runs the operation and prints its report."""
     stack = automation.create_or_select_stack(
         stack_name=STACK.name,
         project_name=STACK.project,
@@ -38,19 +38,23 @@ def main(verb: str, folder: str, namespace: str, edits: str) -> None:
         getattr(stack, verb)(on_event=events.append)
     except automation.CommandError as failure:
         error = str(failure)
-    print(json.dumps(golden(_report(events, error), namespace)))  # noqa: T201 - the answer
+    print(json.dumps(from_namespace(_report(events, error), namespace)))  # noqa: T201 - the answer
 
 
 def _report(events: list[Any], error: str) -> dict[str, Any]:
-    told = [event.diagnostic_event for event in events if event.diagnostic_event]
+    diagnostics = [event.diagnostic_event for event in events if event.diagnostic_event]
     failed = sorted(
-        {_name(item.urn) for item in told if item.severity == "error" and "kubernetes:" in (item.urn or "")}
+        {
+            _name(item.urn)
+            for item in diagnostics
+            if item.severity == "error" and "kubernetes:" in (item.urn or "")
+        }
     )
     summaries = [event.summary_event.resource_changes for event in events if event.summary_event]
-    begun = [event.resource_pre_event.metadata for event in events if event.resource_pre_event]
+    started = [event.resource_pre_event.metadata for event in events if event.resource_pre_event]
     return {
         "changes": {str(getattr(op, "value", op)): count for op, count in (summaries or [{}])[0].items()},
-        "steps": [_step(item) for item in begun if _op(item) not in _SAME and "kubernetes:" in item.type],
+        "steps": [_step(item) for item in started if _op(item) not in _SAME and "kubernetes:" in item.type],
         "failed": failed or ([error] if error else []),
     }
 

@@ -1,4 +1,4 @@
-"""A golden stack on a cluster: its objects as one of the recorded states has them, and an engine for it."""
+"""A golden stack on a cluster, restored from a recorded state, with an engine."""
 
 import contextlib
 import json
@@ -13,7 +13,7 @@ from engine.results import StepRecord
 from engine.state import checkpoint
 from engine.state.codec import Codec
 from engine.state.encryption import Secrets
-from engine.tests.golden.program import golden, placed
+from engine.tests.golden.program import from_namespace, to_namespace
 from engine.values.model import unwrap
 from kubernetes_client.rest import Client, Invalid, NotFound
 from tests import salts, states
@@ -26,7 +26,7 @@ FLOWS: dict[str, dict[str, Any]] = json.loads((HERE / "flows.json").read_text())
 PARTS = 26
 """How many parts the golden program has; a run counts the stack and the group too."""
 CREATE_MANAGER = "pulumi-kubernetes"
-_SERVER_MADE = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
+_SERVER_FIELDS = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
 
 Json = dict[str, Any]
 
@@ -39,7 +39,7 @@ def recorded(name: str) -> list[Json]:
     return [item for item in latest.get("resources", []) if item["type"].startswith("kubernetes:")]
 
 
-class Site:
+class GoldenStack:
     """One golden stack in a namespace of its own.
 
     `only` are the parts that the cluster has kinds for, all if empty. The namespace is made by the stack.
@@ -66,7 +66,7 @@ class Site:
 
     def install(self, name: str) -> None:
         """Put a recorded state into the backend, and onto the cluster what it says exists."""
-        document = _placed_state(name, self.namespace, self.only)
+        document = _state_for_namespace(name, self.namespace, self.only)
         inputs = _decrypted_inputs(document)
         for resource in document["checkpoint"]["latest"].get("resources", []):
             if resource["urn"] in inputs:
@@ -78,7 +78,7 @@ class Site:
 
     def clear(self) -> None:
         """Delete all that may be on the cluster, and forget the state."""
-        for namespace in (self.namespace, placed("default", self.namespace)):
+        for namespace in (self.namespace, to_namespace("default", self.namespace)):
             self.delete(f"/api/v1/namespaces/{namespace}")
         self.delete(self.path("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", "no-privilege"))
         shutil.rmtree(self.root, ignore_errors=True)
@@ -95,7 +95,7 @@ class Site:
         if kind == "Namespace":
             return f"{root}/{plural}/{name}"
         if kind == "ValidatingAdmissionPolicy":
-            return f"{root}/{plural}/{placed('golden-no-privilege', self.namespace)}"
+            return f"{root}/{plural}/{to_namespace('golden-no-privilege', self.namespace)}"
         return f"{root}/namespaces/{self.namespace}/{plural}/{name}"
 
     def live(self, api_version: str, kind: str, name: str) -> Json:
@@ -105,22 +105,22 @@ class Site:
     def entries(self, part: str) -> list[Json]:
         """Return a part's resources in the state, in the form of `golden`. Secrets stay encrypted."""
         document = json.loads(states.checkpoint_file(self.root, STACK).read_text())
-        found = [
+        matches = [
             item
             for item in document["checkpoint"]["latest"]["resources"]
             if item["urn"].endswith(f"::{part}")
         ]
-        return golden(found, self.namespace)
+        return from_namespace(matches, self.namespace)
 
-    def sound(self) -> None:
+    def assert_valid_state(self) -> None:
         """Check the state's invariants."""
         states.assert_sound(self.root, STACK)
 
-    def _handed_over(self, path: str, live: Json, manager: str) -> Json:
-        """Have the manager own the object; a controller's own entry may come in between, hence the tries."""
+    def _transfer_ownership(self, path: str, live: Json, manager: str) -> Json:
+        """Transfers the object to the manager, retrying if a controller adds an entry concurrently."""
         for _ in range(10):
             try:
-                return self.client.patch(path, _handover(live, manager), "json")
+                return self.client.patch(path, _ownership_patch(live, manager), "json")
             except Invalid:
                 live = self.client.get(path)
         raise AssertionError(f"{path} changes faster than it can be handed over")
@@ -133,13 +133,13 @@ class Site:
         applied = [item for item in recorded["managedFields"] if item["operation"] == "Apply"]
         manager = resource["outputs"]["__fieldManager"]
         if any(item["manager"] == manager for item in applied):
-            live = self._handed_over(path, live, manager)
-        given = {key: live["metadata"][key] for key in _SERVER_MADE if key in live["metadata"]}
-        resource["outputs"]["metadata"] = {**recorded, **given}
+            live = self._transfer_ownership(path, live, manager)
+        server_fields = {key: live["metadata"][key] for key in _SERVER_FIELDS if key in live["metadata"]}
+        resource["outputs"]["metadata"] = {**recorded, **server_fields}
 
 
-def _placed_state(name: str, namespace: str, only: Collection[str]) -> Json:
-    document = placed(json.loads((HERE / "states" / f"{name}.json").read_text()), namespace)
+def _state_for_namespace(name: str, namespace: str, only: Collection[str]) -> Json:
+    document = to_namespace(json.loads((HERE / "states" / f"{name}.json").read_text()), namespace)
     latest = document["checkpoint"]["latest"]
     if only and "resources" in latest:
         latest["resources"] = [
@@ -165,27 +165,27 @@ def _decrypted_inputs(document: Json) -> dict[str, Json]:
     }
 
 
-def _handover(live: Json, manager: str) -> list[Json]:
+def _ownership_patch(live: Json, manager: str) -> list[Json]:
     """Return the JSON patch that makes an object look as if the manager had applied it, as updates do."""
     fields = live["metadata"]["managedFields"]
     index = next(index for index, item in enumerate(fields) if item["manager"] == CREATE_MANAGER)
-    place = f"/metadata/managedFields/{index}"
+    pointer = f"/metadata/managedFields/{index}"
     return [
-        {"op": "test", "path": f"{place}/manager", "value": CREATE_MANAGER},
-        {"op": "replace", "path": f"{place}/manager", "value": manager},
-        {"op": "replace", "path": f"{place}/operation", "value": "Apply"},
+        {"op": "test", "path": f"{pointer}/manager", "value": CREATE_MANAGER},
+        {"op": "replace", "path": f"{pointer}/manager", "value": manager},
+        {"op": "replace", "path": f"{pointer}/operation", "value": "Apply"},
     ]
 
 
-def told(steps: tuple[StepRecord, ...]) -> list[Json]:
-    """Return the steps in the words of the golden files.
+def golden_steps(steps: tuple[StepRecord, ...]) -> list[Json]:
+    """Returns the steps in the format of the golden files.
 
-    Without those that stay the same, and without components, the stack and providers.
+    Omits unchanged resources, components, the stack and providers.
     """
-    return [_told(step) for step in steps if step.op != "same" and step.type.startswith("kubernetes:")]
+    return [_golden_step(step) for step in steps if step.op != "same" and step.type.startswith("kubernetes:")]
 
 
-def _told(step: StepRecord) -> Json:
+def _golden_step(step: StepRecord) -> Json:
     row: Json = {"name": step.urn.split("::")[-1], "op": step.op}
     if step.keys:
         row["keys"] = list(step.keys)

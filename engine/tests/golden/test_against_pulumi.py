@@ -1,4 +1,4 @@
-"""The engine and Pulumi's own on the same stack, turn and turn about: edits that no golden file holds."""
+"""Runs the engine and Pulumi alternately on one stack, with edits that have no golden file."""
 
 import json
 import subprocess
@@ -7,11 +7,11 @@ import sys
 import pytest
 
 from engine.kubernetes import KubernetesProviders
-from engine.tests.golden.compare import Json, told
+from engine.tests.golden.compare import Json, golden_steps
 from engine.tests.golden.conftest import Cluster, MakeSite
 from engine.tests.golden.edits import MORE_EDITS
-from engine.tests.golden.program import golden, program
-from engine.tests.golden.site import STACK, Site
+from engine.tests.golden.program import from_namespace, program
+from engine.tests.golden.site import STACK, GoldenStack
 from tests.on_the_path import needs
 
 pytestmark = [
@@ -30,17 +30,17 @@ ROUNDS = [
 @pytest.fixture(scope="module", params=["real_cluster"])
 def cluster(request: pytest.FixtureRequest, shared_providers: KubernetesProviders) -> Cluster:
     """The real API server only: Pulumi's provider asks for more than the local one has."""
-    found: Cluster = request.getfixturevalue(request.param)
-    return found
+    selected: Cluster = request.getfixturevalue(request.param)
+    return selected
 
 
 @pytest.fixture(scope="module")
-def site(cluster: Cluster, make_site: MakeSite) -> Site:
+def site(cluster: Cluster, make_site: MakeSite) -> GoldenStack:
     """A stack that the engine made, without Pulumi."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("KUBECONFIG", cluster.kubeconfig)
         site = make_site()
-        assert ours(site, "up", {})["changes"] == {"create": 28}
+        assert run_engine(site, "up", {})["changes"] == {"create": 28}
     return site
 
 
@@ -49,69 +49,71 @@ def kubeconfig(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBECONFIG", cluster.kubeconfig)
 
 
-def ours(site: Site, verb: str, edits: dict[str, str]) -> Json:
+def run_engine(site: GoldenStack, verb: str, edits: dict[str, str]) -> Json:
     """Return the engine's result, in the form of the golden files."""
     result = getattr(site.engine, verb)(STACK, program(edits, namespace=site.namespace))
-    return {"changes": result.changes, "steps": golden(told(result.steps), site.namespace)}
+    return {"changes": result.changes, "steps": from_namespace(golden_steps(result.steps), site.namespace)}
 
 
-def theirs(site: Site, verb: str, edits: dict[str, str]) -> Json:
+def run_pulumi(site: GoldenStack, verb: str, edits: dict[str, str]) -> Json:
     """Return Pulumi's result."""
     arguments = [verb, str(site.root), site.namespace, json.dumps(edits)]
-    done = subprocess.run(
+    process = subprocess.run(
         [sys.executable, "-m", "engine.tests.golden.pulumi_side", *arguments],
         capture_output=True,
         text=True,
         timeout=300,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
-    found: Json = json.loads(done.stdout.splitlines()[-1])
-    return found
+    assert process.returncode == 0, process.stderr
+    report: Json = json.loads(process.stdout.splitlines()[-1])
+    return report
 
 
 def by_part(row: Json) -> dict[str, list[Json]]:
     """Return the steps of a row by the part that they are about."""
-    found: dict[str, list[Json]] = {}
+    grouped: dict[str, list[Json]] = {}
     for step in row["steps"]:
-        found.setdefault(step["name"], []).append(step)
-    return found
+        grouped.setdefault(step["name"], []).append(step)
+    return grouped
 
 
 @pytest.mark.parametrize("edits", ROUNDS, ids=[f"round {number}" for number in range(len(ROUNDS))])
-def test_both_foretell_the_same_of_an_edit(edits: dict[str, str], site: Site) -> None:
-    mine = by_part(ours(site, "preview", edits))
-    left = dict(edits)
-    while True:  # Pulumi's preview stops at the first edit that the API server refuses on trial
-        row = theirs(site, "preview", left)
+def test_previews_match_pulumi(edits: dict[str, str], site: GoldenStack) -> None:
+    engine_steps = by_part(run_engine(site, "preview", edits))
+    remaining = dict(edits)
+    while True:  # Pulumi's preview stops at the first edit that fails its dry run
+        row = run_pulumi(site, "preview", remaining)
         if not row["failed"]:
             break
-        assert set(row["failed"]) <= left.keys(), row["failed"]
+        assert set(row["failed"]) <= remaining.keys(), row["failed"]
         for part in row["failed"]:
-            del left[part]
+            del remaining[part]
 
-    assert {part: mine.get(part) for part in left} == {part: by_part(row).get(part) for part in left}
-    assert len(left) >= len(edits) - 3
+    assert {part: engine_steps.get(part) for part in remaining} == {
+        part: by_part(row).get(part) for part in remaining
+    }
+    assert len(remaining) >= len(edits) - 3
 
 
-def test_each_goes_on_where_the_other_stopped(site: Site) -> None:
+def test_engine_and_pulumi_share_state(site: GoldenStack) -> None:
     edits = {part: edit for part, edit in ROUNDS[0].items() if part not in ("quota", "configmap-autonamed")}
     nothing = {"same": 28}
 
-    assert theirs(site, "preview", {})["changes"] == nothing
-    updated = theirs(site, "up", edits)
+    assert run_pulumi(site, "preview", {})["changes"] == nothing
+    updated = run_pulumi(site, "up", edits)
     assert not updated["failed"]
-    assert ours(site, "preview", edits)["changes"] == nothing
-    assert ours(site, "up", edits)["changes"] == nothing
-    ours(site, "up", {})
-    assert theirs(site, "preview", {})["changes"] == nothing
-    assert theirs(site, "up", {})["changes"] == nothing
-    assert ours(site, "up", {})["changes"] == nothing
-    site.sound()
+    assert run_engine(site, "preview", edits)["changes"] == nothing
+    assert run_engine(site, "up", edits)["changes"] == nothing
+    run_engine(site, "up", {})
+    assert run_pulumi(site, "preview", {})["changes"] == nothing
+    assert run_pulumi(site, "up", {})["changes"] == nothing
+    assert run_engine(site, "up", {})["changes"] == nothing
+    site.assert_valid_state()
 
 
-def test_a_refresh_by_pulumi_finds_nothing_to_correct_in_the_engines_state(site: Site) -> None:
-    ours(site, "up", {})
+def test_pulumi_refresh_finds_no_drift(site: GoldenStack) -> None:
+    run_engine(site, "up", {})
 
-    assert theirs(site, "refresh", {})["changes"].keys() == {"same"}
-    assert ours(site, "up", {})["changes"] == {"same": 28}
+    assert run_pulumi(site, "refresh", {})["changes"].keys() == {"same"}
+    assert run_engine(site, "up", {})["changes"] == {"same": 28}

@@ -1,7 +1,7 @@
-"""The engine does with every edit of the golden program what Pulumi did: preview, update, state, way back.
+"""The engine matches Pulumi on every golden edit: preview, update, state and revert.
 
-With Pulumi each edit was made by itself. None had an effect on another part of the program, so here one
-edit of each part is made at once.
+Pulumi applied each edit separately. No edit affected another part, so these tests apply one edit per part at
+the same time.
 """
 
 import copy
@@ -13,12 +13,12 @@ from dataclasses import dataclass
 import pytest
 
 from engine.results import PreviewResult, UpdateResult
-from engine.tests.golden.compare import Json, comparable, differences, told
+from engine.tests.golden.compare import Json, comparable, differences, golden_steps
 from engine.tests.golden.conftest import MakeSite
-from engine.tests.golden.program import golden, program
-from engine.tests.golden.site import PARTS, ROWS, STACK, Site
+from engine.tests.golden.program import from_namespace, program
+from engine.tests.golden.site import PARTS, ROWS, STACK, GoldenStack
 
-BETTER: dict[tuple[str, str], str] = {
+PULUMI_FAILURES: dict[tuple[str, str], str] = {
     ("service/port-changed", "preview"): (
         "Pulumi's preview fails: it applies on trial while the old field manager still owns the old port. "
         "Ours computes the preview locally, and says what the update then does"
@@ -28,7 +28,7 @@ BETTER: dict[tuple[str, str], str] = {
         "name (the program has skipAwait). Ours waits for the name to become free"
     ),
 }
-"""Where Pulumi failed and ours does what Pulumi had announced or went on to do."""
+"""Cases in which Pulumi failed, and the engine does what Pulumi previewed or later applied."""
 
 Edits = dict[str, str]
 """Edits by part."""
@@ -48,19 +48,19 @@ ROUNDS = _rounds()
 
 
 @dataclass(frozen=True)
-class Made:
-    """What came of some edits that were made at once, and taken back."""
+class RoundResult:
+    """The results of applying a round of edits and reverting it."""
 
     rows: list[str]
     preview: PreviewResult
     update: UpdateResult
     entries: dict[str, list[Json]]
-    """What the state then held, by part."""
+    """The state entries after the update, by part."""
     back: UpdateResult
 
 
 @pytest.fixture(scope="module")
-def site(make_site: MakeSite) -> Site:
+def site(make_site: MakeSite) -> GoldenStack:
     """A stack that the engine took over from Pulumi in the state after the first update."""
     site = make_site()
     site.install("created")
@@ -68,25 +68,27 @@ def site(make_site: MakeSite) -> Site:
 
 
 @pytest.fixture(scope="module")
-def make(site: Site) -> Callable[[str], Made]:
+def make(site: GoldenStack) -> Callable[[str], RoundResult]:
     """Make the edit of a row, and all others of its round; only once."""
 
     @functools.cache
-    def make_round(number: int) -> Made:
+    def make_round(number: int) -> RoundResult:
         edits = {part: edit for part, edit in ROUNDS[number].items() if not site.only or part in site.only}
-        before, after = (program(some, only=site.only, namespace=site.namespace) for some in ({}, edits))
+        before, after = (
+            program(applied, only=site.only, namespace=site.namespace) for applied in ({}, edits)
+        )
         assert set(site.engine.up(STACK, before).changes) == {"same"}
 
         preview = site.engine.preview(STACK, after)
         update = site.engine.up(STACK, after)
         entries = {part: [comparable(item) for item in site.entries(part)] for part in edits}
-        site.sound()
+        site.assert_valid_state()
         back = site.engine.up(STACK, before)
 
-        site.sound()
-        return Made([f"{part}/{edit}" for part, edit in edits.items()], preview, update, entries, back)
+        site.assert_valid_state()
+        return RoundResult([f"{part}/{edit}" for part, edit in edits.items()], preview, update, entries, back)
 
-    def make_row(row: str) -> Made:
+    def make_row(row: str) -> RoundResult:
         part, edit = row.split("/")
         return make_round(next(n for n, edits in enumerate(ROUNDS) if edits.get(part) == edit))
 
@@ -94,40 +96,40 @@ def make(site: Site) -> Callable[[str], Made]:
 
 
 @pytest.mark.parametrize("row", sorted(ROWS))
-def test_an_edit_does_what_it_did_with_pulumi(row: str, site: Site, make: Callable[[str], Made]) -> None:
+def test_edit_matches_pulumi(row: str, site: GoldenStack, make: Callable[[str], RoundResult]) -> None:
     part = row.split("/")[0]
     if site.only and part not in site.only:
         pytest.skip(f"the local API server has no kind for the part {part}")
 
-    made = make(row)
+    outcome = make(row)
 
-    for phase, result in (("preview", made.preview), ("up", made.update)):
+    for phase, result in (("preview", outcome.preview), ("up", outcome.update)):
         assert _steps(result, part, site) == _recorded(row, phase)["steps"]
-        assert result.changes == _counted(made.rows, phase, site)
-    assert made.back.changes == _counted(made.rows, "back", site)
-    if (row, "up") not in BETTER:
+        assert result.changes == _expected_changes(outcome.rows, phase, site)
+    assert outcome.back.changes == _expected_changes(outcome.rows, "back", site)
+    if (row, "up") not in PULUMI_FAILURES:
         recorded = [comparable(item) for item in ROWS[row]["state"]]
-        entries = [copy.deepcopy(item) for item in made.entries[part]]
+        entries = [copy.deepcopy(item) for item in outcome.entries[part]]
         for item in (*entries, *recorded):
-            _narrow(item, whole=not site.only, changed=bool(_recorded(row, "up")["steps"]))
+            _narrow(item, all_kinds=not site.only, changed=bool(_recorded(row, "up")["steps"]))
         assert differences(entries, recorded) == []
 
 
-def test_no_edit_had_an_effect_on_another_part_with_pulumi() -> None:
+def test_recorded_edits_are_independent() -> None:
     for row, recorded in ROWS.items():
         for phase in ("preview", "up"):
             assert {step["name"] for step in recorded[phase]["steps"]} <= {row.split("/")[0]}
 
 
 def _recorded(row: str, phase: str) -> Json:
-    """Return the recorded result, corrected by BETTER."""
-    if (row, phase) not in BETTER:
+    """Returns the recorded result, corrected for PULUMI_FAILURES."""
+    if (row, phase) not in PULUMI_FAILURES:
         return ROWS[row][phase]
     assert "failed" in ROWS[row][phase]
     return ROWS[row]["up" if phase == "preview" else "preview"]
 
 
-def _counted(rows: list[str], phase: str, site: Site) -> dict[str, int]:
+def _expected_changes(rows: list[str], phase: str, site: GoldenStack) -> dict[str, int]:
     """Return the changes of these rows together, for as many parts as the cluster has."""
     changes: Counter[str] = Counter()
     for row in rows:
@@ -136,13 +138,15 @@ def _counted(rows: list[str], phase: str, site: Site) -> dict[str, int]:
     return {**changes, "same": PARTS + 2 - site.missing - changes.total()}
 
 
-def _steps(result: PreviewResult | UpdateResult, part: str, site: Site) -> list[Json]:
-    return [step for step in golden(told(result.steps), site.namespace) if step["name"] == part]
+def _steps(result: PreviewResult | UpdateResult, part: str, site: GoldenStack) -> list[Json]:
+    return [
+        step for step in from_namespace(golden_steps(result.steps), site.namespace) if step["name"] == part
+    ]
 
 
-def _narrow(item: Json, *, whole: bool, changed: bool) -> None:
+def _narrow(item: Json, *, all_kinds: bool, changed: bool) -> None:
     """Leave out of a comparable entry what earlier edits did, and what only a real API server fills in."""
     if not changed:
         item.pop("managed")
-    if not whole:
+    if not all_kinds:
         item["outputs"] = {key: value for key, value in item["outputs"].items() if key.startswith("__")}

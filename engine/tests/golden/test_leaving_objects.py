@@ -1,4 +1,4 @@
-"""An update makes anew what somebody is deleting, instead of counting it as there."""
+"""An update recreates terminating objects instead of treating them as existing."""
 
 import secrets
 import threading
@@ -11,7 +11,7 @@ import pytest
 from engine import Engine, FileBackend, Options, StackRef
 
 STACK = StackRef("leaving", "dev")
-HELD = ["example.com/guard"]
+FINALIZERS = ["example.com/guard"]
 
 
 def program(name):
@@ -25,20 +25,20 @@ def program(name):
 
 
 @pytest.mark.parametrize("deleted", ["namespace", "object"])
-def test_what_is_being_deleted_is_made_again_by_an_update_with_a_refresh(cluster, tmp_path, deleted):
+def test_refresh_recreates_terminating_object(cluster, tmp_path, deleted):
     name = f"leaving-{secrets.token_hex(4)}"
-    place = f"/api/v1/namespaces/{name}"
-    settings, client = f"{place}/configmaps/settings", cluster.client
+    namespace_path = f"/api/v1/namespaces/{name}"
+    settings, client = f"{namespace_path}/configmaps/settings", cluster.client
     engine = Engine(FileBackend(tmp_path), {"kubernetes": cluster.providers}, passphrase="tests")
     engine.up(STACK, program(name))
-    client.patch(settings, {"metadata": {"finalizers": HELD}}, "merge")
-    client.delete(place if deleted == "namespace" else settings, {})
+    client.patch(settings, {"metadata": {"finalizers": FINALIZERS}}, "merge")
+    client.delete(namespace_path if deleted == "namespace" else settings, {})
 
-    def let_go():
+    def remove_finalizers():
         time.sleep(1)
         client.patch(settings, {"metadata": {"finalizers": None}}, "merge")
 
-    releasing = threading.Thread(target=let_go)
+    releasing = threading.Thread(target=remove_finalizers)
     releasing.start()
     try:
         result = engine.up(STACK, program(name), options=Options(refresh=True))

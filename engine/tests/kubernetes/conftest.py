@@ -1,4 +1,4 @@
-"""What the tests of the Kubernetes provider share: the golden run's data, a small API server, a real one."""
+"""Fixtures for Kubernetes provider tests: golden data, a mock API server and a real one."""
 
 import base64
 import json
@@ -34,7 +34,7 @@ class Golden:
         state = json.loads((HERE / "golden" / f"{name}.json").read_text())
         salt = state["secrets_providers"]["state"]["salt"].split(":")[1]
         cipher = cipher_for("golden", base64.b64decode(salt))
-        return {item["urn"].split("::")[-1]: _opened(item, cipher) for item in state["resources"]}
+        return {item["urn"].split("::")[-1]: _decrypt(item, cipher) for item in state["resources"]}
 
     def inputs(self, part: str, edit: str | None = None) -> dict[str, Any]:
         """Return the inputs that the SDK registers for a part, with or without an edit."""
@@ -42,15 +42,15 @@ class Golden:
         return _with_secrets(source)
 
 
-def _opened(value: Any, cipher: AESGCM) -> Any:
+def _decrypt(value: Any, cipher: AESGCM) -> Any:
     if isinstance(value, dict) and SIGNATURE in value:
         _, nonce, text = value["ciphertext"].split(":")
         plain = cipher.decrypt(base64.b64decode(nonce), base64.b64decode(text), None)
-        return Secret(_opened(json.loads(plain), cipher))
+        return Secret(_decrypt(json.loads(plain), cipher))
     if isinstance(value, dict):
-        return {key: _opened(item, cipher) for key, item in value.items()}
+        return {key: _decrypt(item, cipher) for key, item in value.items()}
     if isinstance(value, list):
-        return [_opened(item, cipher) for item in value]
+        return [_decrypt(item, cipher) for item in value]
     return value
 
 
@@ -89,14 +89,14 @@ def real(real_kubeconfig: str, shared_providers: KubernetesProviders) -> Kuberne
 
 @pytest.fixture
 def recorder(real: KubernetesProvider) -> Iterator[Recorder]:
-    """Takes down the requests to the real API server."""
+    """Records the requests to the real API server."""
     with Recorder() as recorder:
         yield recorder
 
 
 @pytest.fixture
 def namespace(real: KubernetesProvider) -> Iterator[str]:
-    """A namespace of the test's own, gone (or going) afterwards."""
+    """A temporary namespace for the test."""
     client = real._addressing.cluster().client
     name = f"engine-test-{secrets.token_hex(4)}"
     client.create("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})

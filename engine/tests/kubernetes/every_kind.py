@@ -258,7 +258,7 @@ def custom(definitions: list[Path]) -> dict[str, tuple[Json, bool]]:
 
     Of several versions all that are served, unless it takes a webhook to turn one into the other.
     """
-    found = {}
+    kinds = {}
     for path in definitions:
         spec = decode(path.read_text())[0]["spec"]
         converts = (spec.get("conversion") or {}).get("strategy") == "Webhook"
@@ -267,8 +267,8 @@ def custom(definitions: list[Path]) -> dict[str, tuple[Json, bool]]:
                 schema = version.get("schema", {}).get("openAPIV3Schema", {}).get("properties", {})
                 key = f"{spec['group']}/{version['name']}/{spec['names']['kind']}"
                 body = {"spec": FILLED.get(key) or smallest(schema["spec"])} if "spec" in schema else {}
-                found[key] = (body, spec["scope"] == "Namespaced")
-    return found
+                kinds[key] = (body, spec["scope"] == "Namespaced")
+    return kinds
 
 
 def smallest(schema: Json, name: str = "") -> Any:
@@ -286,8 +286,8 @@ def smallest(schema: Json, name: str = "") -> Any:
         properties = schema.get("properties", {})
         # An empty object that gets defaults cannot be applied after a create: the server makes it null.
         filled = [key for key, value in properties.items() if "default" in value]
-        least = list(properties)[: schema.get("minProperties", 0)]
-        keys = dict.fromkeys([*schema.get("required", []), *least, *filled])
+        minimum_keys = list(properties)[: schema.get("minProperties", 0)]
+        keys = dict.fromkeys([*schema.get("required", []), *minimum_keys, *filled])
         return {key: smallest(properties.get(key, {"type": "string"}), key) for key in keys}
     if kind == "array":
         return [smallest(schema["items"], name)] * schema.get("minItems", 0)

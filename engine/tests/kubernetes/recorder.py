@@ -1,4 +1,4 @@
-"""Takes down what the REST client sends, without changing it."""
+"""Records the REST client's requests."""
 
 from types import TracebackType
 from typing import Any
@@ -16,14 +16,14 @@ class Recorder:
         self._originals = original, streaming = Channel.request, Channel.stream
 
         def request(channel: Channel, method: str, target: str, *args: Any) -> Any:
-            answer = original(channel, method, target, *args)
-            self.calls.append((method, target.split("?")[0], answer.status))
-            return answer
+            response = original(channel, method, target, *args)
+            self.calls.append((method, target.split("?")[0], response.status))
+            return response
 
         def stream(channel: Channel, target: str, seconds: float) -> Any:
-            answer = streaming(channel, target, seconds)
-            self.calls.append(("GET", target.split("?")[0], answer.status))
-            return answer
+            response = streaming(channel, target, seconds)
+            self.calls.append(("GET", target.split("?")[0], response.status))
+            return response
 
         Channel.request, Channel.stream = request, stream  # type: ignore[method-assign]
         return self
@@ -34,7 +34,7 @@ class Recorder:
         Channel.request, Channel.stream = self._originals  # type: ignore[method-assign]
 
     def methods(self) -> list[str]:
-        """Return the methods so far, and start anew."""
+        """Returns the recorded methods and clears the record."""
         methods = [method for method, _, _ in self.calls]
         self.calls.clear()
         return methods

@@ -11,14 +11,14 @@ def inputs(**data):
 
 
 def live(document, *managed, version="1", uid="u1", **metadata):
-    own = {
+    live_metadata = {
         **document["metadata"],
         "uid": uid,
         "resourceVersion": version,
         "managedFields": list(managed),
         **metadata,
     }
-    return {**document, "metadata": own}
+    return {**document, "metadata": live_metadata}
 
 
 def outputs(document, *managed, manager="pulumi-kubernetes-12345678", **metadata):
@@ -26,7 +26,7 @@ def outputs(document, *managed, manager="pulumi-kubernetes-12345678", **metadata
     return {**live(document, *managed, **metadata), **keys}
 
 
-def ours(manager="pulumi-kubernetes-12345678"):
+def own_managed_fields(manager="pulumi-kubernetes-12345678"):
     return {"manager": manager, "operation": "Apply", "fieldsV1": {"f:data": {"f:a": {}}}}
 
 

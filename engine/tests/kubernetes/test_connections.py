@@ -4,7 +4,7 @@ from engine.kubernetes import KubernetesProviders
 from tests.tinyserver import Answer
 
 
-def test_providers_of_one_kubeconfig_share_a_connection(server):
+def test_same_kubeconfig_shares_connection(server):
     server.handler = lambda request: Answer(200, {"kind": "ConfigMap", "metadata": {}})
     providers = KubernetesProviders()
     for _ in range(3):

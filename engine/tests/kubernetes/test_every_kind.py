@@ -1,4 +1,4 @@
-"""Every kind is created, updated, replaced and deleted by the engine; what does not change sends no write."""
+"""The engine creates, updates, replaces and deletes every kind, with no unnecessary writes."""
 
 import functools
 import json
@@ -37,7 +37,7 @@ class Thing(pulumi.CustomResource):
         super().__init__(token, name, document, pulumi.ResourceOptions(**options))
 
 
-class World:
+class KindsStack:
     """Programs with one resource of each kind, run on one cluster; every write to it is counted."""
 
     def __init__(self, folder, kubeconfig, kinds, defined=()):
@@ -89,30 +89,33 @@ class World:
         documents = self.documents(edition, labels)
 
         def program():
-            needed = [Thing(token(one), one["metadata"]["name"], one) for one in self.shared()]
+            needed = [
+                Thing(token(prerequisite), prerequisite["metadata"]["name"], prerequisite)
+                for prerequisite in self.shared()
+            ]
             for key, document in documents.items():
                 Thing(token(document), key, document, depends_on=needed)
 
-        return self._counted(self.engine.up, program)
+        return self._record_writes(self.engine.up, program)
 
     def refresh(self):
-        return self._counted(self.engine.refresh)
+        return self._record_writes(self.engine.refresh)
 
     def destroy(self):
-        return self._counted(self.engine.destroy)
+        return self._record_writes(self.engine.destroy)
 
-    def left(self, edition):
-        """Return the kinds of objects of an edition that do not go; those that nobody waited for get time."""
+    def remaining_kinds(self, edition):
+        """Waits for the objects of an edition to be deleted, and returns the kinds that remain."""
         provider = self.providers()
         provider.configure({"kubeconfig": self.kubeconfig})
         cluster = provider._addressing.cluster()
         remaining, deadline = self.documents(edition, {}), time.monotonic() + GONE_SECONDS
         while remaining and time.monotonic() < deadline:
-            remaining = {key: item for key, item in remaining.items() if self._is_there(cluster, item)}
+            remaining = {key: item for key, item in remaining.items() if self._exists(cluster, item)}
             time.sleep(0.1 if remaining else 0)
         return sorted(remaining)
 
-    def _is_there(self, cluster, document):
+    def _exists(self, cluster, document):
         kind = cluster.kind(document["apiVersion"], document["kind"])
         if kind is None:
             return False
@@ -127,7 +130,7 @@ class World:
         known = builtin_kind(api_version, kind)
         return known.namespaced if known else {**custom_kinds(), **self.own}[key][1]
 
-    def _counted(self, operation, *arguments):
+    def _record_writes(self, operation, *arguments):
         with Recorder() as recorder:
             operation(STACK, *arguments, config={"kubernetes:kubeconfig": self.kubeconfig})
         return [(method, path) for method, path, _ in recorder.calls if method != "GET"]
@@ -151,7 +154,7 @@ def world_on(tmp_path):
     worlds = []
 
     def world_on(*arguments):
-        worlds.append(World(tmp_path / "state", *arguments))
+        worlds.append(KindsStack(tmp_path / "state", *arguments))
         return worlds[-1]
 
     yield world_on
@@ -163,16 +166,16 @@ def by_method(writes):
     return Counter(method for method, _ in writes)
 
 
-def assert_changed(found, count, definitions, *, writes):
-    """Every object was changed by so many writes; a controller that wrote in between may cost a few more."""
-    assert set(by_method(found)) == {"PATCH"} | ({"PUT"} if definitions else set())
-    by_object = Counter(path for _, path in found)
+def assert_changed(requests, count, definitions, *, writes):
+    """Checks the number of writes per object. Concurrent controller writes may add a few."""
+    assert set(by_method(requests)) == {"PATCH"} | ({"PUT"} if definitions else set())
+    by_object = Counter(path for _, path in requests)
     assert len(by_object) == count
     assert max(by_object.values()) <= writes + 2
     assert sum(by_object.values()) <= writes * count * 1.25
 
 
-def go_through(world):
+def run_lifecycle(world):
     """Create, change, replace and delete everything; check what each run writes."""
     count, shared = len(world.kinds), 1 + len(world.defined)
     definitions = sum(key.endswith("/CustomResourceDefinition") for key in world.kinds)
@@ -201,10 +204,10 @@ def test_a_hundred_kinds_on_a_real_cluster(real_kubeconfig, every_definition, wo
     )
 
     assert len(world.kinds) >= 100
-    go_through(world)
+    run_lifecycle(world)
 
 
 def test_every_kind_of_the_local_platform(running, world_on):  # noqa: F811
     known = [key for key in all_kinds() if tuple(key.rsplit("/", 1)) in KINDS]
 
-    go_through(world_on(json.dumps(running.server.kubeconfig()), known))
+    run_lifecycle(world_on(json.dumps(running.server.kubeconfig()), known))

@@ -1,4 +1,4 @@
-"""What a provider's call waits for reaches whoever watches the operation."""
+"""Progress messages of provider calls become engine events."""
 
 from typing import Any
 
@@ -8,9 +8,7 @@ from engine.tests.fake import Thing, World
 from kubernetes_client import progress
 
 
-def test_progress_of_a_call_is_an_ephemeral_event_of_its_resource_without_repetition(
-    engine: Engine, stack: StackRef, world: World
-) -> None:
+def test_progress_is_ephemeral_and_deduplicated(engine: Engine, stack: StackRef, world: World) -> None:
     def wait(_: str, __: Properties) -> None:
         for text in ("1 of 2 pods", "1 of 2 pods", "", "2 of 2 pods"):
             progress.report(text)
@@ -20,9 +18,9 @@ def test_progress_of_a_call_is_an_ephemeral_event_of_its_resource_without_repeti
 
     engine.up(stack, lambda: Thing("slow"), on_event=events.append)
 
-    told = [event["diagnosticEvent"] for event in events if "diagnosticEvent" in event]
-    assert [(body["message"], body["ephemeral"]) for body in told] == [
+    diagnostics = [event["diagnosticEvent"] for event in events if "diagnosticEvent" in event]
+    assert [(body["message"], body["ephemeral"]) for body in diagnostics] == [
         ("1 of 2 pods", True),
         ("2 of 2 pods", True),
     ]
-    assert all(body["urn"].endswith("::slow") for body in told)
+    assert all(body["urn"].endswith("::slow") for body in diagnostics)

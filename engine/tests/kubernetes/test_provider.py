@@ -89,12 +89,12 @@ def job(namespace, **annotations):
 JOB_URN = "urn:pulumi:dev::project::kubernetes:batch/v1:Job::build"
 
 
-def put(value, namespace):
+def to_namespace(value, namespace):
     """Return golden inputs moved to the test's namespace."""
     if isinstance(value, dict):
-        return {key: put(item, namespace) for key, item in value.items()}
+        return {key: to_namespace(item, namespace) for key, item in value.items()}
     if isinstance(value, list):
-        return [put(item, namespace) for item in value]
+        return [to_namespace(item, namespace) for item in value]
     return namespace if value == "golden" else value
 
 
@@ -107,16 +107,16 @@ PARTS = " ".join(NAMESPACED_PARTS).split()
 
 
 @pytest.mark.parametrize("part", PARTS)
-def test_a_golden_kind_goes_through_all_its_edits_and_away(part, real, namespace, golden, crds, recorder):
+def test_golden_kind_lifecycle(part, real, namespace, golden, crds, recorder):
     urn = golden.resources[part]["urn"]
-    resource = Resource(real, urn).create(put(golden.inputs(part), namespace), timeout=30)
+    resource = Resource(real, urn).create(to_namespace(golden.inputs(part), namespace), timeout=30)
     assert [method for method in recorder.methods() if method != "GET"] == ["POST"]
-    assert not resource.diff(put(golden.inputs(part), namespace)).changes
+    assert not resource.diff(to_namespace(golden.inputs(part), namespace)).changes
 
     for name in sorted(golden.program["edits"]):
         if not name.startswith(f"{part}/") or name == "ksvc/namespace-changed":
             continue
-        news = put(golden.inputs(part, name.split("/")[1]), namespace)
+        news = to_namespace(golden.inputs(part, name.split("/")[1]), namespace)
         verdict = resource.diff(news)
         if not verdict.changes:
             continue
@@ -140,7 +140,7 @@ def test_a_golden_kind_goes_through_all_its_edits_and_away(part, real, namespace
         assert resource.refresh().id is None
 
 
-def test_requests_are_as_few_as_they_can_be(real, namespace, recorder):
+def test_request_count_is_minimal(real, namespace, recorder):
     resource = Resource(real, URN).create(config_map(namespace, a="1"))
     assert recorder.methods() == ["POST"]
     assert not resource.diff(config_map(namespace, a="1")).changes
@@ -151,8 +151,8 @@ def test_requests_are_as_few_as_they_can_be(real, namespace, recorder):
     assert recorder.methods() == ["PATCH"]
 
 
-def test_an_update_of_nothing_writes_nothing(real, namespace):
-    """As the engine asks for it after a failure: an update without a difference."""
+def test_no_op_update_keeps_resource_version(real, namespace):
+    """The engine requests such an update after a failure."""
     resource = Resource(real, URN).create(config_map(namespace, a="1"))
     resource.update(config_map(namespace, annotations={"x": "1"}, a="1"))
     version = resource.outputs["metadata"]["resourceVersion"]
@@ -161,7 +161,7 @@ def test_an_update_of_nothing_writes_nothing(real, namespace):
     assert resource.outputs["metadata"]["resourceVersion"] == version
 
 
-def test_fields_that_the_program_drops_vanish_from_the_object(real, namespace):
+def test_removed_fields_are_pruned(real, namespace):
     resource = Resource(real, URN).create(
         config_map(namespace, annotations={"x": "1", "y": "1"}, a="1", b="2")
     )
@@ -174,7 +174,7 @@ def test_fields_that_the_program_drops_vanish_from_the_object(real, namespace):
     assert (entry["manager"], entry["operation"]) == (resource.outputs["__fieldManager"], "Apply")
 
 
-def test_a_field_owned_by_another_manager_is_a_conflict_that_names_it(real, namespace):
+def test_conflict_names_other_manager(real, namespace):
     resource = Resource(real, URN).create(config_map(namespace, a="1", b="1"))
     client = real._addressing.cluster().client
     path = f"/api/v1/namespaces/{namespace}/configmaps/settings"
@@ -192,7 +192,7 @@ def test_a_field_owned_by_another_manager_is_a_conflict_that_names_it(real, name
     assert client.get(path)["data"] == {"a": "2", "b": "2"}
 
 
-def test_edits_by_hand_are_reverted_by_the_next_update(real, namespace):
+def test_update_reverts_manual_edits(real, namespace):
     resource = Resource(real, URN).create(config_map(namespace, a="1"))
     resource.update(config_map(namespace, annotations={"x": "1"}, a="1"))
     client = real._addressing.cluster().client
@@ -203,7 +203,7 @@ def test_edits_by_hand_are_reverted_by_the_next_update(real, namespace):
     assert client.get(path)["data"] == {"a": "2"}
 
 
-def test_an_object_made_anew_by_someone_else_is_neither_changed_nor_deleted(real, namespace):
+def test_recreated_object_is_not_changed_or_deleted(real, namespace):
     resource = Resource(real, URN).create(config_map(namespace, a="1"))
     resource.update(config_map(namespace, annotations={"x": "1"}, a="1"))
     client = real._addressing.cluster().client
@@ -219,26 +219,26 @@ def test_an_object_made_anew_by_someone_else_is_neither_changed_nor_deleted(real
     assert client.get(f"{path}/settings")["data"] == {"a": "theirs"}
 
 
-def test_a_first_update_does_not_touch_a_stranger_either(real, namespace):
+def test_first_update_skips_recreated_object(real, namespace):
     resource = Resource(real, URN).create(config_map(namespace, a="1"))
     client = real._addressing.cluster().client
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     client.delete(f"{path}/settings", {"propagationPolicy": "Background"})
-    stranger = client.create(path, config_map(namespace, a="theirs"), fieldManager="pulumi-kubernetes")
+    recreated = client.create(path, config_map(namespace, a="theirs"), fieldManager="pulumi-kubernetes")
     with pytest.raises(ProviderError, match="was replaced by another object"):
         resource.update(config_map(namespace, annotations={"x": "2"}, a="1"))
 
-    assert client.get(f"{path}/settings") == stranger
+    assert client.get(f"{path}/settings") == recreated
 
 
-def test_creating_what_exists_says_how_to_import_it(real, namespace):
+def test_create_of_existing_object_suggests_import(real, namespace):
     Resource(real, URN).create(config_map(namespace, a="1"))
 
     with pytest.raises(ProviderError, match=rf"already exists.*import_='{namespace}/settings'"):
         Resource(real, URN).create(config_map(namespace, a="1"))
 
 
-def test_a_kubeconfig_that_acts_as_another_has_only_the_others_rights(real_kubeconfig, namespace):
+def test_kubeconfig_impersonation_limits_permissions(real_kubeconfig, namespace):
     config = yaml.safe_load(Path(real_kubeconfig).read_text())
     config["users"][0]["user"] |= {"as": "viewer", "as-groups": ["readers", "guests"]}
     client = Client(lambda: connect(Source(kubeconfig=yaml.safe_dump(config))))
@@ -260,8 +260,8 @@ def test_an_imported_object_can_be_updated(real, namespace):
     )
     resource = Resource(real, URN)
     resource.id = f"{namespace}/settings"
-    found = resource.refresh()
-    resource.inputs, resource.outputs = found.inputs, found.outputs
+    result = resource.refresh()
+    resource.inputs, resource.outputs = result.inputs, result.outputs
     assert not resource.diff(config_map(namespace, a="1", b="1")).changes
     resource.update(config_map(namespace, annotations={"x": "1"}, a="1", b="1"))
 
@@ -274,7 +274,7 @@ def test_a_rejected_create_leaves_nothing(real, namespace):
         resource.create(config_map(namespace, name="No_Valid_Name", a="1"))
 
 
-def test_a_rejected_update_is_recorded_as_a_partial_failure(real, namespace):
+def test_rejected_update_is_partial_failure(real, namespace):
     resource = Resource(real, JOB_URN).create(job(namespace, **{"pulumi.com/skipAwait": "true"}))
     wrong = job(namespace, **{"pulumi.com/skipAwait": "true"})
     wrong["spec"]["backoffLimit"] = -1
@@ -285,7 +285,7 @@ def test_a_rejected_update_is_recorded_as_a_partial_failure(real, namespace):
     assert caught.value.outputs["metadata"]["uid"] == resource.outputs["metadata"]["uid"]
 
 
-def test_the_deletion_of_a_job_that_is_not_awaited_returns_at_once(real, namespace, recorder):
+def test_skip_await_delete_returns_immediately(real, namespace, recorder):
     resource = Resource(real, JOB_URN).create(job(namespace, **{"pulumi.com/skipAwait": "true"}))
     recorder.methods()
     resource.delete()
@@ -293,7 +293,7 @@ def test_the_deletion_of_a_job_that_is_not_awaited_returns_at_once(real, namespa
     assert recorder.methods() == ["DELETE"]
 
 
-def test_a_deletion_waits_until_the_object_is_gone(real, namespace):
+def test_delete_waits_until_object_is_gone(real, namespace):
     resource = Resource(real, URN).create(config_map(namespace, a="1"))
     client = real._addressing.cluster().client
     path = f"/api/v1/namespaces/{namespace}/configmaps/settings"
@@ -308,7 +308,7 @@ def test_a_deletion_waits_until_the_object_is_gone(real, namespace):
     assert resource.refresh().id is None
 
 
-def test_a_job_is_awaited_until_it_has_failed(real, namespace):
+def test_awaits_job_failure(real, namespace):
     """No node runs here: the Job's deadline makes it fail."""
     document = job(namespace)
     document["spec"] |= {"suspend": False, "activeDeadlineSeconds": 1}
@@ -336,8 +336,8 @@ def deployment(namespace, replicas):
 DEPLOYMENT_URN = "urn:pulumi:dev::project::kubernetes:apps/v1:Deployment::web"
 
 
-def test_a_deployment_is_awaited_through_create_and_update(real, namespace):
-    """Without a node no Pod ever runs, so it is one of no Pods."""
+def test_awaits_deployment_create_and_update(real, namespace):
+    """The cluster has no nodes, so the Deployment has zero replicas."""
     resource = Resource(real, DEPLOYMENT_URN).create(deployment(namespace, 0), timeout=30)
     assert resource.outputs["status"]["observedGeneration"] == 1
     changed = deployment(namespace, 0)
@@ -348,7 +348,7 @@ def test_a_deployment_is_awaited_through_create_and_update(real, namespace):
     assert resource.outputs["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "2"
 
 
-def test_a_deployment_that_does_not_get_ready_says_what_is_missing(real, namespace):
+def test_unready_deployment_reports_reasons(real, namespace):
     with pytest.raises(PartialFailure) as caught:
         Resource(real, DEPLOYMENT_URN).create(deployment(namespace, 1), timeout=2)
 
@@ -357,7 +357,7 @@ def test_a_deployment_that_does_not_get_ready_says_what_is_missing(real, namespa
     assert caught.value.outputs["status"]["observedGeneration"] == 1
 
 
-def test_a_create_waits_for_a_namespace_that_comes_later(real):
+def test_create_waits_for_namespace(real):
     client = real._addressing.cluster().client
     name = f"engine-test-late-{time.time_ns():x}"
     late = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
@@ -370,7 +370,7 @@ def test_a_create_waits_for_a_namespace_that_comes_later(real):
         client.delete(f"/api/v1/namespaces/{name}", {"propagationPolicy": "Background"})
 
 
-def test_objects_are_created_and_deleted_by_many_threads_at_once(real, namespace):
+def test_concurrent_creates_and_deletes(real, namespace):
     from concurrent.futures import ThreadPoolExecutor
 
     def round_trip(index):
@@ -382,26 +382,26 @@ def test_objects_are_created_and_deleted_by_many_threads_at_once(real, namespace
         assert list(pool.map(round_trip, range(48))) == [None] * 48
 
 
-def test_objects_of_an_interrupted_create_are_found_and_can_be_deleted(real, namespace):
+def test_interrupted_create_is_found_and_deletable(real, namespace):
     urn = "urn:pulumi:t::t::kubernetes:core/v1:ConfigMap::settings"
     metadata = {"name": "settings", "namespace": namespace, "labels": {"build-id": "b1"}}
     inputs = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "1"}}
     inputs["__creationId"] = "c1"
     assert real.find_created(urn=urn, inputs=inputs) is None
-    made = real.create(urn=urn, inputs=inputs)
+    created = real.create(urn=urn, inputs=inputs)
 
-    found = real.find_created(urn=urn, inputs=inputs)
-    real.delete(urn=urn, id=found.id, old_inputs=inputs, old_outputs=found.outputs)
+    recovered = real.find_created(urn=urn, inputs=inputs)
+    real.delete(urn=urn, id=recovered.id, old_inputs=inputs, old_outputs=recovered.outputs)
 
-    assert found.id == made.id
-    assert found.outputs["metadata"]["uid"] == made.outputs["metadata"]["uid"]
+    assert recovered.id == created.id
+    assert recovered.outputs["metadata"]["uid"] == created.outputs["metadata"]["uid"]
     assert real.find_created(urn=urn, inputs=inputs) is None
 
 
 PATCH_URN = "urn:pulumi:dev::project::kubernetes:core/v1:ConfigMapPatch::settings"
 
 
-def test_a_patch_adds_fields_to_an_object_of_others_and_takes_only_these_away(real, namespace):
+def test_patch_manages_only_its_own_fields(real, namespace):
     client = real._addressing.cluster().client
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     client.create(path, config_map(namespace, theirs="1"), fieldManager="their-controller")
@@ -417,7 +417,7 @@ def test_a_patch_adds_fields_to_an_object_of_others_and_takes_only_these_away(re
     assert client.get(f"{path}/settings")["data"] == {"theirs": "1"}
 
 
-def test_a_patch_of_an_object_that_is_gone_makes_none_when_it_is_deleted(real, namespace):
+def test_deleting_patch_does_not_recreate_object(real, namespace):
     client = real._addressing.cluster().client
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     client.create(path, config_map(namespace, theirs="1"), fieldManager="their-controller")
@@ -429,7 +429,7 @@ def test_a_patch_of_an_object_that_is_gone_makes_none_when_it_is_deleted(real, n
         client.get(f"{path}/settings")
 
 
-def test_a_patch_does_not_take_what_others_own(real, namespace):
+def test_patch_conflicts_with_other_owners(real, namespace):
     client = real._addressing.cluster().client
     client.create(
         f"/api/v1/namespaces/{namespace}/configmaps",
@@ -441,21 +441,21 @@ def test_a_patch_does_not_take_what_others_own(real, namespace):
         Resource(real, PATCH_URN).create(config_map(namespace, a="ours"))
 
 
-def test_a_dry_run_finds_what_the_server_would_refuse_and_stores_nothing(real_kubeconfig, namespace):
+def test_dry_run_validates_without_storing(real_kubeconfig, namespace):
     providers = KubernetesProviders(server_previews=True)
-    asking = providers()
-    asking.configure({"kubeconfig": real_kubeconfig})
+    provider = providers()
+    provider.configure({"kubeconfig": real_kubeconfig})
     with pytest.raises(ProviderError, match=r"No_Valid_Name"):
-        Resource(asking, URN).create(config_map(namespace, name="No_Valid_Name", a="1"), preview=True)
-    previewed = Resource(asking, URN).create(config_map(namespace, a="1"), preview=True)
+        Resource(provider, URN).create(config_map(namespace, name="No_Valid_Name", a="1"), preview=True)
+    previewed = Resource(provider, URN).create(config_map(namespace, a="1"), preview=True)
 
     assert previewed.outputs["data"] == {"a": "1"}
     assert "uid" not in previewed.outputs["metadata"]
-    assert asking.read(urn=URN, id=f"{namespace}/settings", inputs={}, outputs={}).id is None
+    assert provider.read(urn=URN, id=f"{namespace}/settings", inputs={}, outputs={}).id is None
     providers.close()
 
 
-def test_refreshes_of_many_objects_take_one_list(real, namespace, recorder):
+def test_bulk_refresh_uses_one_list(real, namespace, recorder):
     resources = [
         Resource(real, URN).create(config_map(namespace, name=f"s{index}", a="1")) for index in range(30)
     ]
@@ -470,7 +470,7 @@ def test_refreshes_of_many_objects_take_one_list(real, namespace, recorder):
     assert len(recorder.methods()) == 1 + SINGLE_READS
 
 
-def test_a_custom_resource_that_is_declared_empty_and_gets_defaults_can_be_updated(real, namespace, crds):
+def test_updates_empty_custom_resource_with_defaults(real, namespace, crds):
     def cluster(**annotations):
         metadata = {"name": "mq", "namespace": namespace, "annotations": annotations}
         return {

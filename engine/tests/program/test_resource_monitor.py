@@ -1,4 +1,4 @@
-"""What a program says to the engine, beside its resources."""
+"""Log messages and unsupported requests from programs."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import World
 
 
-def test_messages_of_a_program_are_told_and_its_debugging_is_not(engine: Engine, stack: StackRef) -> None:
+def test_emits_program_logs_except_debug(engine: Engine, stack: StackRef) -> None:
     events: list[dict[str, Any]] = []
 
     def program() -> None:
@@ -19,8 +19,8 @@ def test_messages_of_a_program_are_told_and_its_debugging_is_not(engine: Engine,
 
     engine.up(stack, program, on_event=events.append)
 
-    told = [event["diagnosticEvent"] for event in events if "diagnosticEvent" in event]
-    assert [(item["severity"], item["message"]) for item in told] == [
+    diagnostics = [event["diagnosticEvent"] for event in events if "diagnosticEvent" in event]
+    assert [(item["severity"], item["message"]) for item in diagnostics] == [
         ("info#err", "by the way"),
         ("warning", "careful"),
     ]
@@ -46,7 +46,7 @@ def test_messages_of_a_program_are_told_and_its_debugging_is_not(engine: Engine,
         ),
     ],
 )
-def test_unsupported_features_are_refused_by_name_before_any_change(
+def test_rejects_unsupported_features_before_changes(
     engine: Engine, stack: StackRef, world: World, program: Any, named: str
 ) -> None:
     with pytest.raises(UpdateFailed, match=named):

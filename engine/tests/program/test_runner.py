@@ -1,4 +1,4 @@
-"""Programs run in this process: many at once without a trace of each other, and steps are saved meanwhile."""
+"""In-process programs: isolation between concurrent stacks, and saving of finished steps."""
 
 import asyncio
 import threading
@@ -20,7 +20,7 @@ STACKS = 16
 
 
 def program(index: int) -> Callable[[], object]:
-    """Return a program that says who it is in many ways."""
+    """Returns a program that checks and exports its own identity."""
 
     def run() -> None:
         assert pulumi.get_stack() == f"s{index}"
@@ -33,7 +33,7 @@ def program(index: int) -> Callable[[], object]:
     return run
 
 
-def test_sixteen_stacks_at_once_do_not_mix(engine: Engine, world: World) -> None:
+def test_concurrent_stacks_are_isolated(engine: Engine, world: World) -> None:
     # All programs wait for each other, so that all runs are really under way at the same time.
     gate = threading.Barrier(STACKS, timeout=60)
 
@@ -77,8 +77,8 @@ def test_a_failing_stack_disturbs_no_other(engine: Engine, world: World) -> None
             assert future.result().outputs["index"] == index
 
 
-def test_a_stack_that_hangs_holds_up_no_other(engine: Engine, world: World) -> None:
-    started, go_on = world.hang("create", "slow")
+def test_hanging_stack_does_not_block_others(engine: Engine, world: World) -> None:
+    started, resume = world.hang("create", "slow")
     hanging = threading.Thread(target=engine.up, args=(StackRef("proj", "slow"), lambda: Thing("slow")))
     hanging.start()
     assert started.wait(20)
@@ -87,12 +87,12 @@ def test_a_stack_that_hangs_holds_up_no_other(engine: Engine, world: World) -> N
         stack = StackRef("proj", f"s{index}")
         assert engine.up(stack, program(index), config={"proj:index": str(index)}).changes == {"create": 6}
 
-    go_on.set()
+    resume.set()
     hanging.join(20)
     assert engine.outputs(StackRef("proj", "slow")).version
 
 
-def test_a_thread_can_run_one_stack_after_another(engine: Engine) -> None:
+def test_thread_runs_stacks_sequentially(engine: Engine) -> None:
     for index in range(3):
         engine.up(StackRef("proj", f"s{index}"), program(index), config={"proj:index": str(index)})
 
@@ -100,7 +100,7 @@ def test_a_thread_can_run_one_stack_after_another(engine: Engine) -> None:
         engine.up(StackRef("proj", "s9"), program(9))
 
 
-async def test_a_thread_with_an_event_loop_is_told_to_use_another(engine: Engine, stack: StackRef) -> None:
+async def test_rejects_call_from_event_loop(engine: Engine, stack: StackRef) -> None:
     with pytest.raises(UpdateFailed, match="call the engine from a worker thread"):
         engine.up(stack, program(0))
 
@@ -112,7 +112,7 @@ async def test_a_thread_with_an_event_loop_is_told_to_use_another(engine: Engine
 
 
 @pytest.mark.long
-def test_finished_steps_are_saved_also_after_a_failure_ended_the_program(
+def test_steps_are_saved_after_program_failure(
     engine: Engine, stack: StackRef, world: World, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("engine.deployment.journal.FLUSH_SECONDS", 0.05)
@@ -123,10 +123,10 @@ def test_finished_steps_are_saved_also_after_a_failure_ended_the_program(
         finish(*arguments)
 
     monkeypatch.setattr(running, "_finish_steps", finishing)
-    go_on = threading.Event()
+    resume = threading.Event()
 
     def be_slow(*_: object) -> None:
-        go_on.wait(60)
+        resume.wait(60)
 
     world.faults["create", "slow"] = be_slow
     _, be_quick = world.hang("create", "quick")
@@ -143,7 +143,7 @@ def test_finished_steps_are_saved_also_after_a_failure_ended_the_program(
             be_quick.set()
             world.wait_for(lambda: "quick" in states.names_now(root, stack))
         finally:
-            go_on.set()
+            resume.set()
             be_quick.set()
         with pytest.raises(UpdateFailed, match="it broke"):
             update.result(20)

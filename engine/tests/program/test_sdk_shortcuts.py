@@ -1,4 +1,4 @@
-"""The shortcuts past the SDK's own work give what the SDK gives, and still see everything that fails."""
+"""The SDK shortcuts give the same results as the SDK, and still report every failure."""
 
 import asyncio
 import importlib.util
@@ -26,21 +26,21 @@ values = st.recursive(
 )
 
 
-def untouched(module: str) -> Any:
+def load_unpatched(module: str) -> Any:
     """One of the SDK's modules as it comes, without the shortcuts."""
     spec = importlib.util.find_spec(module)
     assert spec is not None
     assert spec.loader is not None
-    found = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(found)
-    return found
+    fresh = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(fresh)
+    return fresh
 
 
-ORIGINAL_RESOURCE = untouched("pulumi.runtime.resource")
-ORIGINAL_RPC = untouched("pulumi.runtime.rpc")
+ORIGINAL_RESOURCE = load_unpatched("pulumi.runtime.resource")
+ORIGINAL_RPC = load_unpatched("pulumi.runtime.rpc")
 
 
-async def settled(output: Output[Any]) -> Any:
+async def resolve_output(output: Output[Any]) -> Any:
     """Everything that an output says, or what it raises."""
     try:
         return (
@@ -54,10 +54,10 @@ async def settled(output: Output[Any]) -> Any:
 
 
 @given(names, names, names | st.just(""))
-def test_a_plain_urn_is_the_sdks(name: str, type_: str, parent: str) -> None:
+def test_urn_matches_sdk(name: str, type_: str, parent: str) -> None:
     async def both() -> tuple[Any, Any]:
-        made = [module.create_urn(name, type_, parent) for module in (resource, ORIGINAL_RESOURCE)]
-        return await settled(made[0]), await settled(made[1])
+        outputs = [module.create_urn(name, type_, parent) for module in (resource, ORIGINAL_RESOURCE)]
+        return await resolve_output(outputs[0]), await resolve_output(outputs[1])
 
     ours, theirs = asyncio.run(both())
     assert ours == theirs
@@ -74,25 +74,25 @@ def test_a_plain_urn_is_the_sdks(name: str, type_: str, parent: str) -> None:
         pytest.param((None, False, False, None, ValueError("it failed")), id="a failure"),
     ],
 )
-def test_a_property_resolves_as_the_sdks(resolution: tuple[Any, ...]) -> None:
+def test_property_resolution_matches_sdk(resolution: tuple[Any, ...]) -> None:
     async def both() -> list[Any]:
-        found = []
+        results = []
         for module in (rpc, ORIGINAL_RPC):
             owner = CustomResource.__new__(CustomResource)
             resolvers = module.transfer_properties(owner, {"size": 1, "id": "x", "urn": "y"}, True)
             assert list(resolvers) == ["size"]
             resolvers["size"](*resolution)
-            value = await settled(owner.__dict__["size"])
+            value = await resolve_output(owner.__dict__["size"])
             if isinstance(value, tuple):
                 value = (*value[:3], value[3] - {owner}, owner in value[3])
-            found.append(value)
-        return found
+            results.append(value)
+        return results
 
     ours, theirs = asyncio.run(both())
     assert ours == theirs
 
 
-def test_a_failure_deep_in_a_chain_of_outputs_fails_the_update(engine: Engine, world: World) -> None:
+def test_nested_output_failure_fails_update(engine: Engine, world: World) -> None:
     def program() -> None:
         thing = Thing("a", size=1)
         for number in range(50):
@@ -107,7 +107,7 @@ def test_a_failure_deep_in_a_chain_of_outputs_fails_the_update(engine: Engine, w
         engine.up(STACK, program)
 
 
-def test_resources_that_outputs_register_late_are_waited_for(engine: Engine, world: World) -> None:
+def test_awaits_resources_registered_in_apply(engine: Engine, world: World) -> None:
     def program() -> None:
         def follow(id_: str) -> str:
             Thing("late", of=id_).id.apply(lambda late: Thing("later", of=late))
@@ -121,11 +121,11 @@ def test_resources_that_outputs_register_late_are_waited_for(engine: Engine, wor
 
 
 @given(values)
-def test_unknowns_are_found_where_the_sdk_finds_them(value: Any) -> None:
+def test_unknown_detection_matches_sdk(value: Any) -> None:
     assert sdk_shortcuts.contains_unknowns(value) == ORIGINAL_RPC.contains_unknowns(value)
 
 
-def test_a_value_that_contains_itself_is_searched_once() -> None:
+def test_unknown_detection_handles_cycles() -> None:
     value: list[Any] = [math.pi]
     value.append({"again": value})
     assert not sdk_shortcuts.contains_unknowns(value)

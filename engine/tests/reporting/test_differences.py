@@ -1,9 +1,9 @@
-"""Why a resource is replaced, in words."""
+"""Human-readable reasons for replacements."""
 
 from engine.reporting.differences import reason
 
 
-def test_the_reasons_of_replacements_are_told_in_words() -> None:
+def test_describes_replacement_reasons() -> None:
     for key, text in (
         ("replaceWith", "a resource in its replaceWith option is being replaced"),
         ("deletedWith", "the resource in its deletedWith option is being replaced"),

@@ -20,8 +20,8 @@ def kinds(events: Events) -> list[str]:
 
 def steps(events: Events, kind: str) -> list[tuple[str, str]]:
     """Return operation and name of each event of a kind."""
-    found = [event[kind]["metadata"] for event in events if kind in event]
-    return [(item["op"], item["urn"].rsplit("::", 1)[-1]) for item in found]
+    metadata = [event[kind]["metadata"] for event in events if kind in event]
+    return [(item["op"], item["urn"].rsplit("::", 1)[-1]) for item in metadata]
 
 
 def program(version: int = 1) -> Any:
@@ -36,16 +36,14 @@ def program(version: int = 1) -> Any:
     return run
 
 
-def test_a_run_opens_with_its_configuration_and_closes_with_the_summary(
-    engine: Engine, stack: StackRef
-) -> None:
+def test_events_run_from_prelude_to_summary(engine: Engine, stack: StackRef) -> None:
     events: Events = []
 
     engine.up(stack, program(), config={"proj:x": "1"}, on_event=events.append)
 
     assert [event["sequence"] for event in events] == list(range(len(events)))
-    found = kinds(events)
-    assert (found[0], found[-2:]) == ("preludeEvent", ["summaryEvent", "cancelEvent"])
+    event_kinds = kinds(events)
+    assert (event_kinds[0], event_kinds[-2:]) == ("preludeEvent", ["summaryEvent", "cancelEvent"])
     summary = events[-2]["summaryEvent"]
     assert summary["resourceChanges"] == {"create": 3}
     assert (summary["result"], summary["isPreview"], summary["maybeCorrupt"]) == ("succeeded", False, False)
@@ -54,9 +52,7 @@ def test_a_run_opens_with_its_configuration_and_closes_with_the_summary(
     ]
 
 
-def test_every_step_is_announced_and_components_report_with_their_outputs(
-    engine: Engine, stack: StackRef
-) -> None:
+def test_every_step_emits_pre_and_outputs_events(engine: Engine, stack: StackRef) -> None:
     events: Events = []
 
     engine.up(stack, program(), on_event=events.append)
@@ -78,7 +74,7 @@ def test_every_step_is_announced_and_components_report_with_their_outputs(
     assert group["new"]["outputs"] == {"x": 1}
 
 
-def test_a_replacement_reports_its_three_steps_with_the_reasons(engine: Engine, stack: StackRef) -> None:
+def test_replacement_emits_three_steps(engine: Engine, stack: StackRef) -> None:
     engine.up(stack, lambda: Thing("a", forced=1))
     events: Events = []
 
@@ -107,14 +103,14 @@ def test_a_failing_step_reports_diagnostic_then_failure(
     with pytest.raises(UpdateFailed):
         engine.up(stack, program(), on_event=events.append)
 
-    found = kinds(events)
-    position = found.index("resOpFailedEvent")
+    event_kinds = kinds(events)
+    position = event_kinds.index("resOpFailedEvent")
     before = events[position - 1]["diagnosticEvent"]
     assert (before["severity"], before["message"]) == ("error", "quota")
     assert before["urn"].endswith("::a")
     assert events[-2]["summaryEvent"]["result"] == "failed"
     assert "create" in events[-2]["summaryEvent"]["resourceChanges"]
-    assert found[-1] == "cancelEvent"
+    assert event_kinds[-1] == "cancelEvent"
 
 
 def test_a_preview_marks_its_events_as_planning(engine: Engine, stack: StackRef) -> None:

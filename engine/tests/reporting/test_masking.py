@@ -10,7 +10,7 @@ from engine.values.model import Secret
 
 
 @given(st.text(min_size=4), st.text(), st.text())
-def test_a_secret_does_not_survive_in_the_clear_or_as_json(secret: str, before: str, after: str) -> None:
+def test_masks_plain_and_json_quoted_secrets(secret: str, before: str, after: str) -> None:
     for quoted in (secret, json.dumps(secret, ensure_ascii=False)):
         assert masked(f"{before}{quoted}{after}", [secret]) != f"{before}{quoted}{after}"
 
@@ -19,7 +19,7 @@ def test_short_words_stay_readable() -> None:
     assert masked("no such key: abc", ["abc", "no"]) == "no such key: abc"
 
 
-def test_the_longer_of_two_secrets_goes_first() -> None:
+def test_longer_secret_is_masked_first() -> None:
     assert masked("hunter2hunter2", ["hunter2", "hunter2hunter2"]) == "[secret]"
 
 

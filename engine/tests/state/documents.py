@@ -1,4 +1,4 @@
-"""A sound checkpoint, for tests to do something to it."""
+"""A valid checkpoint that tests can modify."""
 
 import json
 from collections.abc import Callable
@@ -11,11 +11,11 @@ from engine import StackRef
 from engine.tests.fake import Group, Thing
 from tests import states
 
-WORD = "hunter2-in-the-clear"
+SECRET_VALUE = "hunter2-in-the-clear"
 
 
-def damaged(change: Callable[[dict[str, Any]], object]) -> bytes:
-    """Return a sound checkpoint with something done to it."""
+def modified_checkpoint(change: Callable[[dict[str, Any]], object]) -> bytes:
+    """Returns a valid checkpoint with `change` applied."""
     urn = "urn:pulumi:dev::proj::pulumi:"
     stack = f"{urn}pulumi:Stack::proj-dev"
     provider = f"{urn}providers:fake::default"
@@ -50,11 +50,11 @@ def latest(document: dict[str, Any]) -> dict[str, Any]:
     return document["checkpoint"]["latest"]
 
 
-def third(document: dict[str, Any]) -> dict[str, Any]:
+def third_resource(document: dict[str, Any]) -> dict[str, Any]:
     return latest(document)["resources"][2]
 
 
-def put(root: Path, stack: StackRef, data: bytes) -> Path:
+def write_checkpoint(root: Path, stack: StackRef, data: bytes) -> Path:
     """Put a checkpoint into the backend."""
     target = states.checkpoint_file(root, stack)
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -64,7 +64,7 @@ def put(root: Path, stack: StackRef, data: bytes) -> Path:
 
 def secret_program() -> None:
     """Put a secret everywhere."""
-    word = pulumi.Output.secret(WORD)
+    word = pulumi.Output.secret(SECRET_VALUE)
     thing = Thing("a", password=word, nested={"list": [word]}, plain="x")
     Group("group", outputs={"word": word})
     pulumi.export("password", word)

@@ -1,4 +1,4 @@
-"""Checkpoint files are read, or refused with a reason and left as they are."""
+"""Checkpoint files are either read, or rejected with a reason and left unchanged."""
 
 import json
 from collections.abc import Callable
@@ -14,7 +14,7 @@ from engine.state import checkpoint, encryption
 from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.tests.fake import Thing
-from engine.tests.state.documents import damaged, latest, put, third
+from engine.tests.state.documents import latest, modified_checkpoint, third_resource, write_checkpoint
 from engine.values.signatures import SECRET, SIGNATURE
 from tests import salts, states
 
@@ -22,16 +22,16 @@ GOLDEN = Path(__file__).parents[1] / "golden" / "states"
 
 
 @pytest.mark.parametrize("feature", sorted(checkpoint.UNMANAGED_FEATURES))
-def test_a_state_with_what_the_engine_cannot_deploy_is_kept_and_not_deployed(
+def test_unsupported_features_block_deploy_but_are_preserved(
     engine: Engine, stack: StackRef, root: Path, feature: str
 ) -> None:
-    data = damaged(
+    data = modified_checkpoint(
         lambda d: (
             d.update(version=4, features=[feature]),
-            third(d).update(viewOf=third(d)["parent"], snippetID="s"),
+            third_resource(d).update(viewOf=third_resource(d)["parent"], snippetID="s"),
         )
     )
-    target = put(root, stack, data)
+    target = write_checkpoint(root, stack, data)
 
     for attempt in (
         lambda: engine.up(stack, lambda: Thing("a")),
@@ -52,18 +52,16 @@ def test_a_state_with_what_the_engine_cannot_deploy_is_kept_and_not_deployed(
     assert document["checkpoint"]["latest"]["resources"][2]["viewOf"].startswith("urn:pulumi:prod::proj::")
 
 
-def test_a_secret_of_another_key_is_refused_and_not_touched(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_rejects_secret_from_another_key(engine: Engine, stack: StackRef, root: Path) -> None:
     salt = encryption.new_state("")
     foreign = encryption.encrypt(encryption.cipher_for("other", b"saltsalt"), "1")
-    data = damaged(
+    data = modified_checkpoint(
         lambda d: (
             latest(d).update(secrets_providers={"type": "passphrase", "state": {"salt": salt}}),
-            third(d).update(inputs={"x": {SIGNATURE: SECRET, "ciphertext": foreign}}),
+            third_resource(d).update(inputs={"x": {SIGNATURE: SECRET, "ciphertext": foreign}}),
         )
     )
-    target = put(root, stack, data)
+    target = write_checkpoint(root, stack, data)
 
     with pytest.raises(IncorrectPassphrase):
         engine.up(stack, lambda: Thing("a"))
@@ -71,12 +69,14 @@ def test_a_secret_of_another_key_is_refused_and_not_touched(
     assert target.read_bytes() == data
 
 
-def test_half_a_character_is_replaced_as_go_replaces_it(engine: Engine, stack: StackRef, root: Path) -> None:
-    """Python reads the halves of UTF-16 pairs by themselves, but nothing can write them."""
-    data = damaged(
-        lambda d: third(d).update(inputs={"half": "a\ud83db", "whole": "\ud83d\ude00", "slash": "\\ud83d"})
+def test_lone_surrogate_is_replaced_like_go(engine: Engine, stack: StackRef, root: Path) -> None:
+    """Python can read lone surrogates, but cannot encode them."""
+    data = modified_checkpoint(
+        lambda d: third_resource(d).update(
+            inputs={"half": "a\ud83db", "whole": "\ud83d\ude00", "slash": "\\ud83d"}
+        )
     )
-    put(root, stack, data)
+    write_checkpoint(root, stack, data)
 
     inputs = engine.resources(stack)[2].inputs
 
@@ -99,32 +99,34 @@ FRAGMENTS: list[Any] = [
 ]
 
 
-def places(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
+def all_paths(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
     """Return the paths of everything in a document."""
     items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    return [path, *(found for key, item in items for found in places(item, (*path, key)))]
+    return [path, *(nested for key, item in items for nested in all_paths(item, (*path, key)))]
 
 
-KEPT = ("::golden-dev", "::golden", "::namespace", "::secret-marked")
+RETAINED_URN_SUFFIXES = ("::golden-dev", "::golden", "::namespace", "::secret-marked")
 
 
-def small() -> dict[str, Any]:
+def small_checkpoint() -> dict[str, Any]:
     """Return a checkpoint of Pulumi's with a secret and a pending operation, and few resources."""
     document: dict[str, Any] = json.loads((GOLDEN / "killed.json").read_bytes())
-    found = latest(document)["resources"]
+    resources = latest(document)["resources"]
     latest(document)["resources"] = [
-        item for item in found if item["urn"].endswith(KEPT) or "providers" in item["type"]
+        item
+        for item in resources
+        if item["urn"].endswith(RETAINED_URN_SUFFIXES) or "providers" in item["type"]
     ]
     return document
 
 
-ORIGINAL = small()
-PLACES = [place for place in places(ORIGINAL) if place and "stackTrace" not in place]
+ORIGINAL = small_checkpoint()
+PATHS = [place for place in all_paths(ORIGINAL) if place and "stackTrace" not in place]
 
 
-@given(place=st.sampled_from(PLACES), fragment=st.sampled_from(FRAGMENTS))
-@settings(deadline=None, max_examples=3 * settings.default.max_examples)  # there are many places
-def test_files_with_any_content_are_read_or_refused(place: tuple[Any, ...], fragment: Any) -> None:
+@given(place=st.sampled_from(PATHS), fragment=st.sampled_from(FRAGMENTS))
+@settings(deadline=None, max_examples=3 * settings.default.max_examples)  # there are many paths
+def test_arbitrary_content_is_read_or_rejected(place: tuple[Any, ...], fragment: Any) -> None:
     document = json.loads(json.dumps(ORIGINAL))
     holder = document
     for step in place[:-1]:
@@ -148,33 +150,45 @@ def test_files_with_any_content_are_read_or_refused(place: tuple[Any, ...], frag
         pytest.param(lambda d: d.update(version=5), "version 5", id="version"),
         pytest.param(lambda d: d.update(version=4, features=["taint", "feet"]), "uses feet", id="feature"),
         pytest.param(lambda d: latest(d)["manifest"].update(magic="ab"), "checksum", id="magic"),
-        pytest.param(lambda d: third(d).pop("type"), "lacks its URN or its type", id="type"),
-        pytest.param(lambda d: third(d).pop("provider"), "without a provider", id="no provider"),
-        pytest.param(lambda d: third(d).update(provider="x"), "not a provider reference", id="bad provider"),
+        pytest.param(lambda d: third_resource(d).pop("type"), "lacks its URN or its type", id="type"),
+        pytest.param(lambda d: third_resource(d).pop("provider"), "without a provider", id="no provider"),
         pytest.param(
-            lambda d: third(d).update(provider=third(d)["provider"][:-1] + "2"),
+            lambda d: third_resource(d).update(provider="x"), "not a provider reference", id="bad provider"
+        ),
+        pytest.param(
+            lambda d: third_resource(d).update(provider=third_resource(d)["provider"][:-1] + "2"),
             "not recorded before",
             id="provider id",
         ),
-        pytest.param(lambda d: third(d).update(parent="urn:pulumi:x"), "refers to urn:pulumi:x", id="parent"),
-        pytest.param(lambda d: third(d).update(dependencies=["urn:d"]), "refers to urn:d", id="dependency"),
         pytest.param(
-            lambda d: third(d).update(propertyDependencies={"p": ["urn:p"]}), "refers to urn:p", id="property"
+            lambda d: third_resource(d).update(parent="urn:pulumi:x"), "refers to urn:pulumi:x", id="parent"
         ),
-        pytest.param(lambda d: third(d).update(deletedWith="urn:w"), "refers to urn:w", id="deletedWith"),
-        pytest.param(lambda d: latest(d)["resources"].append(third(d)), "recorded twice", id="twice"),
+        pytest.param(
+            lambda d: third_resource(d).update(dependencies=["urn:d"]), "refers to urn:d", id="dependency"
+        ),
+        pytest.param(
+            lambda d: third_resource(d).update(propertyDependencies={"p": ["urn:p"]}),
+            "refers to urn:p",
+            id="property",
+        ),
+        pytest.param(
+            lambda d: third_resource(d).update(deletedWith="urn:w"), "refers to urn:w", id="deletedWith"
+        ),
+        pytest.param(
+            lambda d: latest(d)["resources"].append(third_resource(d)), "recorded twice", id="twice"
+        ),
         pytest.param(
             lambda d: latest(d)["resources"][0].update(id="x"),
             "is a component but has the id",
             id="component id",
         ),
         pytest.param(
-            lambda d: third(d).update(inputs={"x": {SIGNATURE: SECRET, "ciphertext": "v1:a:b"}}),
+            lambda d: third_resource(d).update(inputs={"x": {SIGNATURE: SECRET, "ciphertext": "v1:a:b"}}),
             "no secrets provider to decrypt",
             id="secret without provider",
         ),
         pytest.param(
-            lambda d: third(d).update(inputs={"x": {SIGNATURE: "feed"}}),
+            lambda d: third_resource(d).update(inputs={"x": {SIGNATURE: "feed"}}),
             "unknown kind 'feed'",
             id="special kind",
         ),
@@ -186,20 +200,20 @@ def test_files_with_any_content_are_read_or_refused(place: tuple[Any, ...], frag
         pytest.param(lambda d: d.update(checkpoint={"latest": []}), "not a JSON object", id="latest"),
     ],
 )
-def test_a_state_that_is_not_understood_is_refused_and_not_touched(
+def test_rejects_invalid_state_without_writing(
     engine: Engine, stack: StackRef, root: Path, change: Callable[[dict[str, Any]], object], named: str
 ) -> None:
     target = states.checkpoint_file(root, stack)
     target.parent.mkdir(parents=True)
-    target.write_bytes(damaged(change))
+    target.write_bytes(modified_checkpoint(change))
 
     with pytest.raises(CheckpointRefused, match=named):
         engine.up(stack, lambda: Thing("a"))
 
-    assert target.read_bytes() == damaged(change)
+    assert target.read_bytes() == modified_checkpoint(change)
 
 
-def test_no_bytes_whatever_crash_the_reader(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_rejects_garbage_bytes(engine: Engine, stack: StackRef, root: Path) -> None:
     target = states.checkpoint_file(root, stack)
     target.parent.mkdir(parents=True)
     for data in (b"", b"\xff\xfe", b"[]", b"null", b'{"version":3}x', b'{"version":"3"}'):
@@ -214,11 +228,13 @@ def test_no_bytes_whatever_crash_the_reader(engine: Engine, stack: StackRef, roo
         pytest.param(lambda d: d.update(version=3.0), id="a float version"),
         pytest.param(lambda d: latest(d).pop("manifest"), id="no manifest"),
         pytest.param(
-            lambda d: third(d).update(sourcePosition="project:///x#1", unheard="of"), id="unknown members"
+            lambda d: third_resource(d).update(sourcePosition="project:///x#1", unheard="of"),
+            id="unknown members",
         ),
         pytest.param(lambda d: d["checkpoint"].pop("latest"), id="no deployment"),
         pytest.param(
-            lambda d: third(d).update(pendingReplacement=True, provider="urn:pulumi:x::1"), id="pending"
+            lambda d: third_resource(d).update(pendingReplacement=True, provider="urn:pulumi:x::1"),
+            id="pending",
         ),
     ],
 )
@@ -227,7 +243,7 @@ def test_checkpoints_that_pulumi_accepts_are_accepted(
 ) -> None:
     target = states.checkpoint_file(root, stack)
     target.parent.mkdir(parents=True)
-    target.write_bytes(damaged(change))
+    target.write_bytes(modified_checkpoint(change))
 
     engine.up(stack, lambda: Thing("a"))
 

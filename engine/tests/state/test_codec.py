@@ -15,7 +15,7 @@ from engine.state import checkpoint
 from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.state.snapshot import PendingOperation, ResourceState, Snapshot
-from engine.tests.state.documents import damaged, latest, third
+from engine.tests.state.documents import latest, modified_checkpoint, third_resource
 from engine.tests.values.strategies import properties
 from engine.values.model import UNKNOWN, Asset, Secret, same
 from tests import salts, states
@@ -58,7 +58,7 @@ def codec(salt: str | None = None) -> Codec:
     return Codec(Secrets("pass", salt, lambda: salts.record("pass")))
 
 
-def test_numbers_that_json_lacks_survive_the_state() -> None:
+def test_non_finite_numbers_round_trip() -> None:
     state = ResourceState(
         urn="urn:pulumi:s::p::t:i:T::n", custom=False, type="t:i:T", inputs={"x": [math.inf, {"y": math.nan}]}
     )
@@ -81,10 +81,14 @@ def test_secrets_inside_secrets_stay_marked(salt: str) -> None:
     assert read.inputs == value
 
 
-def test_members_that_the_engine_does_not_know_are_kept(engine: Engine, stack: StackRef, root: Path) -> None:
+def test_preserves_unknown_fields(engine: Engine, stack: StackRef, root: Path) -> None:
     target = states.checkpoint_file(root, stack)
     target.parent.mkdir(parents=True)
-    target.write_bytes(damaged(lambda d: (latest(d).update(unheard={"of": 1}), third(d).update(other=2))))
+    target.write_bytes(
+        modified_checkpoint(
+            lambda d: (latest(d).update(unheard={"of": 1}), third_resource(d).update(other=2))
+        )
+    )
 
     engine.refresh(stack)  # the resource is gone, so the state is written
 
@@ -118,15 +122,15 @@ def resources(draw: st.DrawFn) -> tuple[ResourceState, ...]:
     """Draw a stack, a provider and some resources that refer to what comes before them."""
     prefix = "urn:pulumi:dev::proj::"
     provider = f"{prefix}pulumi:providers:t::default"
-    found = [
+    states = [
         ResourceState(urn=f"{prefix}pulumi:pulumi:Stack::proj-dev", custom=False, type="pulumi:pulumi:Stack"),
         ResourceState(urn=provider, custom=True, type="pulumi:providers:t", id="1"),
     ]
     for name in draw(st.lists(names, max_size=4, unique=True)):
-        earlier = st.sampled_from([state.urn for state in found])
-        some = st.lists(earlier, max_size=2, unique=True)
+        earlier = st.sampled_from([state.urn for state in states])
+        references = st.lists(earlier, max_size=2, unique=True)
         custom = draw(st.booleans())
-        found.append(
+        states.append(
             ResourceState(
                 urn=f"{prefix}t:i:T::{name}",
                 custom=custom,
@@ -136,10 +140,10 @@ def resources(draw: st.DrawFn) -> tuple[ResourceState, ...]:
                 parent=draw(st.just("") | earlier),
                 inputs=draw(few),
                 outputs=draw(few),
-                dependencies=tuple(draw(some)),
-                property_dependencies=draw(st.dictionaries(names, some, max_size=2)),
+                dependencies=tuple(draw(references)),
+                property_dependencies=draw(st.dictionaries(names, references, max_size=2)),
                 deleted_with=draw(st.just("") | earlier),
-                replace_with=tuple(draw(some)),
+                replace_with=tuple(draw(references)),
                 protect=draw(st.booleans()),
                 taint=draw(st.booleans()),
                 external=draw(st.booleans()),
@@ -163,7 +167,7 @@ def resources(draw: st.DrawFn) -> tuple[ResourceState, ...]:
                 extra=draw(st.dictionaries(st.just("sourcePosition"), names, max_size=1)),
             )
         )
-    return tuple(found)
+    return tuple(states)
 
 
 snapshots = st.builds(
@@ -189,7 +193,7 @@ def equal(left: Any, right: Any) -> bool:
 
 @given(snapshot=snapshots)
 @settings(deadline=None)
-def test_snapshots_are_read_as_they_were_written(snapshot: Snapshot) -> None:
+def test_snapshots_round_trip(snapshot: Snapshot) -> None:
     written = codec(salts.record("pass")).encode("organization/proj/dev", snapshot)
 
     read = codec(salts.record("pass")).decode(checkpoint.parse(written))
@@ -203,7 +207,7 @@ def test_snapshots_are_read_as_they_were_written(snapshot: Snapshot) -> None:
 
 @given(snapshot=snapshots)
 @settings(deadline=None)
-def test_the_version_says_what_is_used(snapshot: Snapshot) -> None:
+def test_version_reflects_used_features(snapshot: Snapshot) -> None:
     document = json.loads(codec(salts.record("pass")).encode("organization/proj/dev", snapshot))
 
     assert (document["version"] == 4) == bool(document.get("features"))
@@ -234,14 +238,14 @@ def thing(**fields: Any) -> Snapshot:
         (Snapshot(pending=(PendingOperation(thing(taint=True).resources[0], "creating"),)), ["taint"]),
     ],
 )
-def test_features_are_named_where_they_are_used(snapshot: Snapshot, features: list[str] | None) -> None:
+def test_lists_used_features(snapshot: Snapshot, features: list[str] | None) -> None:
     document = json.loads(codec(salts.record("pass")).encode("organization/p/d", snapshot))
 
     assert document.get("features") == features
     assert document["version"] == (4 if features else 3)
 
 
-def test_a_byte_string_in_a_secret_that_was_not_changed_is_still_named() -> None:
+def test_unchanged_secret_keeps_byte_string_feature() -> None:
     first = codec(salts.record("pass"))
     written = first.encode("organization/p/d", thing(inputs={"x": Secret(b"\xff")}))
 

@@ -1,4 +1,4 @@
-"""States that contradict themselves are refused."""
+"""Inconsistent states are rejected."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -8,23 +8,25 @@ import pytest
 
 from engine import CheckpointRefused, Engine, StackRef
 from engine.tests.fake import Thing
-from engine.tests.state.documents import damaged, latest, put, third
+from engine.tests.state.documents import latest, modified_checkpoint, third_resource, write_checkpoint
 from engine.values.signatures import SECRET, SIGNATURE
 
 
 @pytest.mark.parametrize(
     ("change", "named"),
     [
-        pytest.param(lambda d: third(d).pop("urn"), "lacks its URN or its type", id="urn"),
-        pytest.param(lambda d: third(d).update(replaceWith=["urn:r"]), "refers to urn:r", id="replaceWith"),
+        pytest.param(lambda d: third_resource(d).pop("urn"), "lacks its URN or its type", id="urn"),
+        pytest.param(
+            lambda d: third_resource(d).update(replaceWith=["urn:r"]), "refers to urn:r", id="replaceWith"
+        ),
         pytest.param(lambda d: latest(d)["resources"].reverse(), "not recorded before it", id="order"),
         pytest.param(
-            lambda d: third(d).update(inputs={"x": {SIGNATURE: SECRET}}),
+            lambda d: third_resource(d).update(inputs={"x": {SIGNATURE: SECRET}}),
             "either a ciphertext",
             id="no secret",
         ),
         pytest.param(
-            lambda d: third(d).update(
+            lambda d: third_resource(d).update(
                 inputs={"x": {SIGNATURE: SECRET, "ciphertext": "v1:a:b", "plaintext": "1"}}
             ),
             "either a ciphertext",
@@ -33,7 +35,7 @@ from engine.values.signatures import SECRET, SIGNATURE
         pytest.param(
             lambda d: (
                 latest(d).update(secrets_providers={"type": "passphrase", "state": {"salt": "v1:x"}}),
-                third(d).update(inputs={"x": {SIGNATURE: SECRET, "ciphertext": "v1:a:b"}}),
+                third_resource(d).update(inputs={"x": {SIGNATURE: SECRET, "ciphertext": "v1:a:b"}}),
             ),
             "salt .* is malformed",
             id="salt",
@@ -46,20 +48,22 @@ from engine.values.signatures import SECRET, SIGNATURE
         pytest.param(lambda d: latest(d).update(manifest=[1]), "unreadable value", id="manifest"),
         pytest.param(lambda d: latest(d).update(resources={"a": 1}), "unreadable value", id="resources"),
         pytest.param(lambda d: latest(d).update(resources=[1]), "unreadable value", id="resource"),
-        pytest.param(lambda d: third(d).update(inputs=[1]), "unreadable value", id="inputs"),
+        pytest.param(lambda d: third_resource(d).update(inputs=[1]), "unreadable value", id="inputs"),
         pytest.param(
-            lambda d: third(d).update(propertyDependencies=[1]), "unreadable value", id="dependencies"
+            lambda d: third_resource(d).update(propertyDependencies=[1]),
+            "unreadable value",
+            id="dependencies",
         ),
         pytest.param(lambda d: d.update(features=[{}], version=4), "uses {}", id="feature"),
     ],
 )
-def test_a_broken_state_is_refused_and_not_touched(
+def test_rejects_broken_state_without_writing(
     engine: Engine, stack: StackRef, root: Path, change: Callable[[dict[str, Any]], object], named: str
 ) -> None:
-    target = put(root, stack, damaged(change))
+    target = write_checkpoint(root, stack, modified_checkpoint(change))
 
     for attempt in (lambda: engine.up(stack, lambda: Thing("a")), lambda: engine.destroy(stack)):
         with pytest.raises(CheckpointRefused, match=named):
             attempt()
 
-    assert target.read_bytes() == damaged(change)
+    assert target.read_bytes() == modified_checkpoint(change)

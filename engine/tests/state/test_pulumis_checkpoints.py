@@ -37,7 +37,7 @@ def install(root: Path, name: str) -> Engine:
 
 
 @pytest.mark.parametrize("name", FILES)
-def test_a_rewritten_checkpoint_differs_in_its_manifest_only(name: str) -> None:
+def test_rewrite_changes_only_manifest(name: str) -> None:
     codec, snapshot, original = load(name)
 
     written = json.loads(codec.encode("organization/golden/dev", snapshot))
@@ -58,14 +58,14 @@ def test_secrets_are_decrypted(name: str) -> None:
     assert marked.inputs["data"] == Secret({"k": "dG9w"})
 
 
-def test_outputs_of_a_stack_that_pulumi_made_can_be_read(tmp_path: Path) -> None:
-    found = install(tmp_path, "created").outputs(STACK)
+def test_reads_outputs_of_pulumi_stack(tmp_path: Path) -> None:
+    outputs = install(tmp_path, "created").outputs(STACK)
 
-    assert found.values["configmap"] == "cm"
-    assert found.secret_names == {"password"}
+    assert outputs.values["configmap"] == "cm"
+    assert outputs.secret_names == {"password"}
 
 
-def test_pending_operations_of_a_killed_run_are_understood() -> None:
+def test_reads_pending_operations() -> None:
     _, snapshot, original = load("killed")
 
     raw = original["checkpoint"]["latest"]["pending_operations"]
@@ -74,14 +74,14 @@ def test_pending_operations_of_a_killed_run_are_understood() -> None:
     ]
 
 
-def test_unfinished_initialisation_is_understood() -> None:
+def test_reads_init_errors() -> None:
     _, snapshot, _ = load("not-ready")
 
     [unready] = [state for state in snapshot.resources if state.init_errors]
     assert unready.urn.endswith("::deployment")
 
 
-def test_a_destroyed_stack_counts_as_absent_and_is_removed(tmp_path: Path) -> None:
+def test_destroyed_stack_is_absent_and_removable(tmp_path: Path) -> None:
     engine = install(tmp_path, "destroyed")
 
     assert engine.outputs(STACK).version == ""
@@ -89,7 +89,7 @@ def test_a_destroyed_stack_counts_as_absent_and_is_removed(tmp_path: Path) -> No
     assert engine.stacks("golden") == []
 
 
-def test_the_wrong_passphrase_is_told_from_a_damaged_state() -> None:
+def test_wrong_passphrase_raises_specific_error() -> None:
     with pytest.raises(IncorrectPassphrase):
         load("created", "silver")
 
@@ -105,7 +105,7 @@ def test_an_exported_state_can_be_imported_again(tmp_path: Path) -> None:
     assert "pending_operations" not in again["deployment"]
 
 
-def test_a_deployment_of_another_stack_is_not_imported(tmp_path: Path) -> None:
+def test_rejects_import_from_another_stack(tmp_path: Path) -> None:
     engine = install(tmp_path, "created")
     exported = engine.export(STACK)
 

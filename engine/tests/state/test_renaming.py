@@ -6,14 +6,14 @@ import pulumi
 import pytest
 
 from engine import Engine, FileBackend, StackNotFound, StackRef
-from engine.tests.fake import World, family
+from engine.tests.fake import World, linked_resources
 from tests import states
 
 NEW = StackRef("proj", "prod")
 
 
-def test_a_renamed_stack_is_the_same_stack(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
-    engine.up(stack, family)
+def test_rename_preserves_resources(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
+    engine.up(stack, linked_resources)
     world.calls.clear()
 
     engine.rename(stack, NEW)
@@ -22,20 +22,20 @@ def test_a_renamed_stack_is_the_same_stack(engine: Engine, stack: StackRef, worl
     assert "::dev::" not in (text := states.checkpoint_file(root, NEW).read_text())
     assert "urn:pulumi:dev::" not in text
     assert engine.stacks("proj") == ["prod"]
-    assert engine.up(NEW, family).changes == {"same": 5}
+    assert engine.up(NEW, linked_resources).changes == {"same": 5}
     assert world.names("create") == []
     with pytest.raises(StackNotFound):
         engine.rename(stack, NEW)
 
 
 def test_a_stack_can_move_to_another_project(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, family)
+    engine.up(stack, linked_resources)
     elsewhere = StackRef("other", "dev")
 
     engine.rename(stack, elsewhere)
 
     assert states.names(root, elsewhere)[0] == "other-dev"
-    assert engine.up(elsewhere, family).changes == {"same": 5}
+    assert engine.up(elsewhere, linked_resources).changes == {"same": 5}
 
 
 def test_a_rename_needs_no_passphrase(root: Path, stack: StackRef, world: World) -> None:

@@ -1,7 +1,4 @@
-"""Secrets.
-
-Encrypted wherever they are stored, marked wherever they pass, and opened by the right passphrase only.
-"""
+"""Secrets are encrypted in storage, stay marked in transit, and need the right passphrase."""
 
 import json
 import traceback
@@ -16,7 +13,7 @@ from engine import Engine, IncorrectPassphrase, StackRef, UpdateFailed
 from engine.provider import Properties, ProviderError
 from engine.state import encryption
 from engine.tests.fake import Group, Thing, World
-from engine.tests.state.documents import WORD, secret_program
+from engine.tests.state.documents import SECRET_VALUE, secret_program
 from engine.values.model import Secret
 from tests import states
 
@@ -34,28 +31,37 @@ def every_file(root: Path) -> str:
     return "\n".join(path.read_text() for path in root.rglob("*") if path.is_file())
 
 
-def test_no_secret_is_ever_stored_in_the_clear(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, secret_program, secret_config={"proj:token": f"{WORD}-too"}, config={"proj:open": "yes"})
+def test_secrets_are_never_stored_in_plaintext(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(
+        stack,
+        secret_program,
+        secret_config={"proj:token": f"{SECRET_VALUE}-too"},
+        config={"proj:open": "yes"},
+    )
 
     text = every_file(root)
-    assert WORD not in text
+    assert SECRET_VALUE not in text
     entry = engine.history(stack)[0]
     assert entry["config"]["proj:open"] == "yes"
     salt = states.latest(root, stack)["secrets_providers"]["state"]["salt"]
     cipher = encryption.open_state("correct horse", salt)
-    assert encryption.decrypt(cipher, entry["config"]["proj:token"]["secure"]) == f"{WORD}-too"
+    assert encryption.decrypt(cipher, entry["config"]["proj:token"]["secure"]) == f"{SECRET_VALUE}-too"
 
 
 def test_outputs_are_unwrapped_and_named_as_secret(engine: Engine, stack: StackRef) -> None:
     result = engine.up(stack, secret_program)
 
-    assert result.outputs == {"password": WORD, "deep": {"in": [WORD]}, "derived": "id of a-1"}
+    assert result.outputs == {
+        "password": SECRET_VALUE,
+        "deep": {"in": [SECRET_VALUE]},
+        "derived": "id of a-1",
+    }
     assert result.secret_names == {"password", "deep"}
-    found = engine.outputs(stack)
-    assert (found.values, found.secret_names) == (result.outputs, result.secret_names)
+    outputs = engine.outputs(stack)
+    assert (outputs.values, outputs.secret_names) == (result.outputs, result.secret_names)
 
 
-def test_the_state_marks_secrets_and_the_provider_sees_them_marked(
+def test_secrets_are_marked_in_state_and_provider(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     engine.up(stack, secret_program)
@@ -64,7 +70,7 @@ def test_the_state_marks_secrets_and_the_provider_sees_them_marked(
     assert recorded["inputs"]["password"].keys() == {SIGNATURE, "ciphertext"}
     assert recorded["outputs"]["password"].keys() == {SIGNATURE, "ciphertext"}
     assert recorded["inputs"]["plain"] == "x"
-    assert world.resources["a-1"]["password"] == Secret(WORD)
+    assert world.resources["a-1"]["password"] == Secret(SECRET_VALUE)
 
 
 def test_an_unchanged_secret_is_no_change(engine: Engine, stack: StackRef, root: Path) -> None:
@@ -80,7 +86,7 @@ def test_ciphertexts_of_other_resources_survive_an_update(
 ) -> None:
     def program(size: int) -> Any:
         def run() -> None:
-            Thing("kept", password=pulumi.Output.secret(WORD))
+            Thing("kept", password=pulumi.Output.secret(SECRET_VALUE))
             Thing("changed", size=size)
 
         return run
@@ -107,14 +113,14 @@ def test_secret_configuration_stays_secret(engine: Engine, stack: StackRef, worl
         pulumi.export("token", pulumi.Config().require_secret("token"))
         Thing("a")
 
-    config = {"proj:token": WORD, "fake:key": "k"}
+    config = {"proj:token": SECRET_VALUE, "fake:key": "k"}
     result = engine.up(stack, program, secret_config=config)
 
     assert result.secret_names == {"token"}
     assert world.configs == [{"key": Secret("k")}]
 
 
-def test_a_wrong_passphrase_opens_nothing_and_changes_nothing(
+def test_wrong_passphrase_changes_nothing(
     engine: Engine, stack: StackRef, root: Path, make_engine: Callable[..., Engine]
 ) -> None:
     engine.up(stack, secret_program)
@@ -130,24 +136,26 @@ def test_a_wrong_passphrase_opens_nothing_and_changes_nothing(
     assert engine.up(stack, secret_program).changes == {"same": 3}
 
 
-def test_another_engine_with_the_passphrase_goes_on(
+def test_another_engine_decrypts_with_same_passphrase(
     engine: Engine, stack: StackRef, make_engine: Callable[..., Engine]
 ) -> None:
     engine.up(stack, secret_program)
 
     other = make_engine(passphrase="correct horse")
 
-    assert other.outputs(stack).values["password"] == WORD
+    assert other.outputs(stack).values["password"] == SECRET_VALUE
     assert other.up(stack, secret_program).changes == {"same": 3}
 
 
 def test_events_show_no_secret(engine: Engine, stack: StackRef) -> None:
     events: list[dict[str, Any]] = []
 
-    engine.up(stack, secret_program, secret_config={"proj:token": f"{WORD}-too"}, on_event=events.append)
+    engine.up(
+        stack, secret_program, secret_config={"proj:token": f"{SECRET_VALUE}-too"}, on_event=events.append
+    )
 
     text = json.dumps(events)
-    assert WORD not in text
+    assert SECRET_VALUE not in text
     assert events[0]["preludeEvent"] == {"config": {"proj:token": "[secret]"}}
     assert (
         '{"4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", "ciphertext": "[secret]"}'
@@ -155,82 +163,78 @@ def test_events_show_no_secret(engine: Engine, stack: StackRef) -> None:
     )
 
 
-def test_errors_show_no_secret_value_of_the_state(engine: Engine, stack: StackRef, world: World) -> None:
-    world.fail("create", "a", f'Invalid value: "{WORD}" in {json.dumps(LINES)}')
+def test_errors_mask_secret_values(engine: Engine, stack: StackRef, world: World) -> None:
+    world.fail("create", "a", f'Invalid value: "{SECRET_VALUE}" in {json.dumps(LINES)}')
     seen: list[Any] = []
 
     def program() -> None:
-        word = pulumi.Output.secret(WORD)
+        word = pulumi.Output.secret(SECRET_VALUE)
         Thing("a", nested={"list": [word], "lines": pulumi.Output.secret(LINES)})
 
     with pytest.raises(UpdateFailed, match=r'Invalid value: "\[secret\]" in "\[secret\]"') as failure:
         engine.up(stack, program, on_event=seen.append)
 
-    assert WORD not in str(failure.value) + str(failure.value.diagnostics) + json.dumps(seen)
+    assert SECRET_VALUE not in str(failure.value) + str(failure.value.diagnostics) + json.dumps(seen)
 
 
-def test_secrets_in_the_reasons_of_a_partial_failure_are_masked(
+def test_partial_failure_reasons_are_masked(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
-    world.fail_partially("create", "a", f"the server does not like {WORD}")
+    world.fail_partially("create", "a", f"the server does not like {SECRET_VALUE}")
 
     with pytest.raises(UpdateFailed):
         engine.up(stack, secret_program)
 
     assert states.named(root, stack, "a")["initErrors"] == ["the server does not like [secret]"]
-    assert WORD not in every_file(root)
+    assert SECRET_VALUE not in every_file(root)
 
 
-def test_reasons_that_reads_give_are_not_recorded_in_the_clear(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_refresh_reasons_are_masked(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     def program() -> None:
-        Thing("a", password=pulumi.Output.secret(WORD))
+        Thing("a", password=pulumi.Output.secret(SECRET_VALUE))
 
     engine.up(stack, program)
-    world.unready["a"] = (f"cannot log in with {WORD}",)
+    world.unready["a"] = (f"cannot log in with {SECRET_VALUE}",)
     engine.refresh(stack)
 
     assert states.named(root, stack, "a")["initErrors"] == ["cannot log in with [secret]"]
 
 
-def test_secrets_in_the_reasons_of_an_unready_import_are_masked(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
-    world.resources["a-1"] = {"name": "a", "password": WORD}
-    world.unready["a"] = (f"cannot log in with {WORD}",)
+def test_import_reasons_are_masked(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
+    world.resources["a-1"] = {"name": "a", "password": SECRET_VALUE}
+    world.unready["a"] = (f"cannot log in with {SECRET_VALUE}",)
 
     def program() -> None:
-        Thing("a", pulumi.ResourceOptions(import_="a-1"), password=pulumi.Output.secret(WORD))
+        Thing("a", pulumi.ResourceOptions(import_="a-1"), password=pulumi.Output.secret(SECRET_VALUE))
 
     preview = engine.preview(stack, program)
     engine.up(stack, program)
 
     assert preview.changes["import"] == 1
-    assert WORD not in states.checkpoint_file(root, stack).read_text()
+    assert SECRET_VALUE not in states.checkpoint_file(root, stack).read_text()
 
 
 @pytest.mark.parametrize("kind", [ProviderError, ValueError])
-def test_an_error_hides_secrets_in_all_that_it_was_raised_from(
+def test_exception_chain_is_masked(
     engine: Engine, stack: StackRef, world: World, kind: type[Exception]
 ) -> None:
-    """Traces show the whole chain; and a provider's own mistake quotes values as well."""
+    """Tracebacks show the whole chain, and unexpected provider errors can quote values too."""
 
-    def refuse(_: str, __: Properties) -> None:
+    def fail(_: str, __: Properties) -> None:
         try:
-            raise OSError(f"no user {WORD}")
+            raise OSError(f"no user {SECRET_VALUE}")
         except OSError as error:
-            raise kind(f"{WORD} was refused") from error
+            raise kind(f"{SECRET_VALUE} was refused") from error
 
-    world.faults["create", "a"] = refuse
+    world.faults["create", "a"] = fail
 
     with pytest.raises(UpdateFailed) as failure:
-        engine.up(stack, lambda: Thing("a", password=pulumi.Output.secret(WORD)))
+        engine.up(stack, lambda: Thing("a", password=pulumi.Output.secret(SECRET_VALUE)))
 
     trace = "".join(traceback.format_exception(failure.value))
     assert "[secret] was refused" in trace
     assert "no user [secret]" in trace
-    assert WORD not in trace
+    assert SECRET_VALUE not in trace
 
 
 def test_messages_show_no_secret_configuration(engine: Engine, stack: StackRef) -> None:
@@ -246,7 +250,7 @@ def test_messages_show_no_secret_configuration(engine: Engine, stack: StackRef) 
         engine.up(
             stack,
             program,
-            secret_config={"proj:password": WORD, "proj:login": inner},
+            secret_config={"proj:password": SECRET_VALUE, "proj:login": inner},
             on_event=seen.append,
         )
 
@@ -255,7 +259,7 @@ def test_messages_show_no_secret_configuration(engine: Engine, stack: StackRef) 
     assert "s3cr3t" not in json.dumps(seen)
 
 
-def test_secrets_stay_secret_on_every_way_into_the_state(
+def test_secrets_are_encrypted_everywhere_in_state(
     engine: Engine, stack: StackRef, world: World, root: Path
 ) -> None:
     """In a trigger, nested in inputs, in outputs of components and of the stack, and through a refresh."""
@@ -269,7 +273,7 @@ def test_secrets_stay_secret_on_every_way_into_the_state(
             key=hidden("s3cr3t-3"),
         )
         Group("g", None, {"in": hidden("s3cr3t-4")}, {"out": a.id.apply(lambda _: hidden("s3cr3t-5"))})
-        pulumi.export("made", pulumi.Output.all(a.key).apply(lambda found: f"{found[0]} and more"))
+        pulumi.export("made", pulumi.Output.all(a.key).apply(lambda values: f"{values[0]} and more"))
 
     engine.up(stack, program)
     world.named("a").update(key="s3cr3t-6", nested={"list": ["x"]})
@@ -280,9 +284,7 @@ def test_secrets_stay_secret_on_every_way_into_the_state(
     assert engine.up(stack, program).changes == {"same": 2, "update": 1}
 
 
-def test_values_that_become_secret_without_a_change_are_encrypted(
-    engine: Engine, stack: StackRef, world: World, root: Path
-) -> None:
+def test_newly_secret_values_are_encrypted(engine: Engine, stack: StackRef, world: World, root: Path) -> None:
     engine.up(stack, lambda: Thing("a", key="s3cr3t", token="hidden"))
 
     result = engine.up(
@@ -300,7 +302,7 @@ def test_values_that_become_secret_without_a_change_are_encrypted(
     assert "ciphertext" in states.named(root, stack, "a")["outputs"]["token"]
 
 
-def test_a_configuration_file_is_encrypted_with_the_stacks_salt(engine: Engine, stack: StackRef) -> None:
+def test_config_uses_stack_salt(engine: Engine, stack: StackRef) -> None:
     """Pulumi expects the same salt record in both places."""
     engine.up(stack, secret_program)
     ours = engine.secrets(stack)
@@ -313,7 +315,7 @@ def test_a_configuration_file_is_encrypted_with_the_stacks_salt(engine: Engine, 
         encryption.Secrets("battery staple", ours.state).decrypt(token)
 
 
-def test_a_configuration_file_of_a_new_stack_gets_a_salt_of_its_own() -> None:
+def test_new_stack_config_gets_own_salt() -> None:
     secrets = encryption.Secrets("correct horse", None)
     assert secrets.state is None
 

@@ -11,16 +11,16 @@ CHANGEABLE = [field.name for field in dataclasses.fields(ResourceState) if field
 
 
 @pytest.mark.parametrize("name", CHANGEABLE)
-def test_a_state_is_altered_as_dataclasses_replace_does_it(name):
+def test_altered_matches_dataclasses_replace(name):
     value = object()
-    made = altered(STATE, **{name: value})
+    modified = altered(STATE, **{name: value})
 
-    assert made == dataclasses.replace(STATE, **{name: value})
-    assert vars(made) == vars(dataclasses.replace(STATE, **{name: value}))
+    assert modified == dataclasses.replace(STATE, **{name: value})
+    assert vars(modified) == vars(dataclasses.replace(STATE, **{name: value}))
     assert getattr(STATE, name) is not value
 
 
-def test_the_text_of_a_state_is_not_taken_over_by_an_altered_one():
+def test_altered_drops_cached_encoding():
     written = dataclasses.replace(STATE)
     object.__setattr__(written, "encoded", "{}")
 
@@ -28,6 +28,6 @@ def test_the_text_of_a_state_is_not_taken_over_by_an_altered_one():
     assert written.encoded == "{}"
 
 
-def test_a_state_has_no_other_fields_than_its_own():
+def test_altered_rejects_unknown_field():
     with pytest.raises(TypeError, match="no field idd"):
         altered(STATE, idd="b")

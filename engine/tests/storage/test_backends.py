@@ -12,8 +12,8 @@ from engine.tests.fake import Thing, World
 from tests import s3server
 
 
-def test_a_stack_lives_in_it(url: str, world: World) -> None:
-    """From nothing to nothing, each time by an engine that knows only the address."""
+def test_stack_lifecycle_on_backend(url: str, world: World) -> None:
+    """Each operation uses a new engine that knows only the backend URL."""
     stack = StackRef("proj", "dev")
 
     def engine() -> Engine:
@@ -31,15 +31,13 @@ def test_a_stack_lives_in_it(url: str, world: World) -> None:
     assert open_backend(url).list(".pulumi/locks/organization/proj/dev") == []
 
 
-def test_a_file_system_without_hard_links_will_do(
-    tmp_path: Path, world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Such as a share of Windows."""
+def test_works_without_hard_links(tmp_path: Path, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """For example, a Windows share."""
 
-    def refuse(*_: object, **__: object) -> None:
+    def fail(*_: object, **__: object) -> None:
         raise OSError(errno.EOPNOTSUPP, os.strerror(errno.EOPNOTSUPP))
 
-    monkeypatch.setattr("state_storage.folder.os.link", refuse)
+    monkeypatch.setattr("state_storage.folder.os.link", fail)
     stack, engine = StackRef("proj", "dev"), Engine(FileBackend(tmp_path), {"fake": world.provider})
     for size in (1, 2, 3):
         engine.up(stack, lambda size=size: Thing("a", size=size))  # type: ignore[misc]
@@ -51,12 +49,12 @@ def test_a_file_system_without_hard_links_will_do(
     assert not list(tmp_path.rglob("*.tmp"))
 
 
-def test_keys_are_those_of_pulumis_own_backend(s3_server: str, s3_credentials: None, world: World) -> None:
-    place = s3server.fresh(s3_server, "pre/fix")
-    Engine(open_backend(place), {"fake": world.provider}).up(StackRef("proj", "dev"), lambda: Thing("a"))
+def test_keys_match_pulumi_backend(s3_server: str, s3_credentials: None, world: World) -> None:
+    url = s3server.fresh(s3_server, "pre/fix")
+    Engine(open_backend(url), {"fake": world.provider}).up(StackRef("proj", "dev"), lambda: Thing("a"))
 
-    client = s3server.opened(place).client
-    [bucket] = [entry["Name"] for entry in client.list_buckets()["Buckets"] if f"/{entry['Name']}/" in place]
+    client = s3server.opened(url).client
+    [bucket] = [entry["Name"] for entry in client.list_buckets()["Buckets"] if f"/{entry['Name']}/" in url]
     keys = [entry["Key"] for entry in client.list_objects_v2(Bucket=bucket)["Contents"]]
     assert all(key.startswith("pre/fix/.pulumi/") for key in keys)
     assert {"pre/fix/.pulumi/meta.yaml", "pre/fix/.pulumi/stacks/proj/dev.json"} <= set(keys)

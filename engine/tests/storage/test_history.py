@@ -13,14 +13,14 @@ STACK = StackRef("proj", "dev")
 Kind = Literal["none", "gzip", "zstd"]
 
 
-def engine_of(root: Path, world: World, kind: Kind = "none", **kept: Any) -> Engine:
-    return Engine(FileBackend(root), {"fake": world.provider}, compression=kind, **kept)
+def engine_of(root: Path, world: World, kind: Kind = "none", **options: Any) -> Engine:
+    return Engine(FileBackend(root), {"fake": world.provider}, compression=kind, **options)
 
 
 @pytest.mark.parametrize("kind", ["none", "gzip", "zstd"])
 @pytest.mark.parametrize("left", [0, 20])
-def test_a_damaged_history_entry_hides_no_other(root: Path, world: World, kind: Kind, left: int) -> None:
-    """Entries are not forced to the disk, so that a power failure may cut them."""
+def test_corrupt_entry_does_not_hide_others(root: Path, world: World, kind: Kind, left: int) -> None:
+    """Entries are not synced to disk, so a power failure can truncate them."""
     engine = engine_of(root, world, kind)
     for size in (1, 2, 3):
         engine.up(STACK, lambda size=size: Thing("a", size=size))  # type: ignore[misc]
@@ -31,14 +31,14 @@ def test_a_damaged_history_entry_hides_no_other(root: Path, world: World, kind: 
     assert engine.history(STACK) == [newest, oldest]
 
 
-def one(size: int = 1) -> Callable[[], object]:
+def single_resource(size: int = 1) -> Callable[[], object]:
     """Return a program with one resource."""
     return lambda: Thing("a", size=size)
 
 
-def test_history_tells_what_was_done_newest_first(engine: Engine, stack: StackRef) -> None:
-    engine.up(stack, one(1), message="first", config={"proj:x": "1"})
-    engine.up(stack, one(2))
+def test_history_lists_newest_first(engine: Engine, stack: StackRef) -> None:
+    engine.up(stack, single_resource(1), message="first", config={"proj:x": "1"})
+    engine.up(stack, single_resource(2))
     engine.refresh(stack)
     engine.destroy(stack)
 
@@ -56,15 +56,17 @@ def test_history_tells_what_was_done_newest_first(engine: Engine, stack: StackRe
     assert last["startTime"] <= last["endTime"]
 
 
-def test_only_the_newest_history_is_kept_where_a_limit_is_set(world: World, root: Path) -> None:
+def test_history_limit_keeps_newest(world: World, root: Path) -> None:
     engine = Engine(FileBackend(root), {"fake": world.provider}, history_limit=2)
     stack = StackRef("proj", "dev")
     for message in ("one", "two", "three", "four"):
-        engine.up(stack, one(), message=message)
+        engine.up(stack, single_resource(), message=message)
 
     assert [entry["message"] for entry in engine.history(stack)] == ["four", "three"]
-    kept = [path for folder in ("history", "backups") for path in (root / ".pulumi" / folder).rglob("*.json")]
-    assert len(kept) == 2 * 3
+    retained = [
+        path for folder in ("history", "backups") for path in (root / ".pulumi" / folder).rglob("*.json")
+    ]
+    assert len(retained) == 2 * 3
 
 
 def test_history_is_read_in_pages(engine: Engine, stack: StackRef) -> None:

@@ -1,4 +1,4 @@
-"""Locks: reported with their owner, waited for with a limit, and broken by nobody unasked."""
+"""Stack locks: owner reporting, timeouts and removal of abandoned locks."""
 
 import datetime
 import json
@@ -30,8 +30,8 @@ from state_storage.locks import birth
 STACK = StackRef("proj", "dev")
 
 
-def left_by_somebody(backend: Backend, name: str = "1.json") -> str:
-    """Put a lock of Pulumi's own there, and return its key."""
+def create_pulumi_lock(backend: Backend, name: str = "1.json") -> str:
+    """Writes a lock in Pulumi's format and returns its key."""
     key = f"{STACK.locks_folder}/{name}"
     owner = {"pid": 7, "username": "ann", "hostname": "vm", "timestamp": "2026-01-01T00:00:00.5Z"}
     backend.create(key, json.dumps(owner).encode())
@@ -72,14 +72,14 @@ LIVING = {"pid": os.getppid(), "processBirth": birth(os.getppid())}
 def test_only_abandoned_locks_are_broken(
     engine: Engine, stack: StackRef, root: Path, lock: dict[str, Any], broken: int
 ) -> None:
-    """`age` is that of the file: what its holder's clock said does not count."""
+    """`age` is the file's age. The holder's timestamp is ignored."""
     engine.up(stack, lambda: Thing("a", size=1))
     folder = root / ".pulumi/locks/organization/proj/dev"
     folder.mkdir(parents=True, exist_ok=True)
     ahead = (datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)).isoformat()
     owner = {"pid": dead_pid(), "username": "ann", "hostname": socket.gethostname(), "timestamp": ahead}
-    own = {"pid": os.getpid()} if lock.get("pid") == "own" else {}
-    (folder / "1.json").write_text(json.dumps({**owner, **lock, **own}))
+    own_pid = {"pid": os.getpid()} if lock.get("pid") == "own" else {}
+    (folder / "1.json").write_text(json.dumps({**owner, **lock, **own_pid}))
     written = time.time() - lock.get("age", 0)
     os.utime(folder / "1.json", (written, written))
 
@@ -91,8 +91,8 @@ def test_only_abandoned_locks_are_broken(
             engine.up(stack, lambda: Thing("a", size=2))
 
 
-def test_a_holder_that_nobody_has_waited_for_is_dead(engine: Engine, stack: StackRef, root: Path) -> None:
-    """Its parent may take minutes to: until then its number is in use."""
+def test_zombie_holder_counts_as_dead(engine: Engine, stack: StackRef, root: Path) -> None:
+    """Its PID stays in use until the parent reaps it, which can take minutes."""
     engine.up(stack, lambda: Thing("a", size=1))
     folder = root / ".pulumi/locks/organization/proj/dev"
     folder.mkdir(parents=True, exist_ok=True)
@@ -105,19 +105,19 @@ def test_a_holder_that_nobody_has_waited_for_is_dead(engine: Engine, stack: Stac
 
 
 @pytest.mark.parametrize("same_engine", [True, False])
-def test_an_update_waits_for_the_one_before_if_it_may(
+def test_update_waits_for_lock_with_timeout(
     make_engine: Callable[..., Engine], world: World, same_engine: bool
 ) -> None:
     first = make_engine()
     second = first if same_engine else make_engine()
-    started, go_on = world.hang("create", "a")
+    started, resume = world.hang("create", "a")
     running = threading.Thread(target=first.up, args=(STACK, lambda: Thing("a", size=1)))
     running.start()
     assert started.wait(20)
     with pytest.raises(ConcurrentUpdateError):
         second.up(STACK, lambda: Thing("a", size=2), options=Options(lock_timeout=0.1))
 
-    release = threading.Timer(0.2, go_on.set)
+    release = threading.Timer(0.2, resume.set)
     release.start()
     result = second.up(STACK, lambda: Thing("a", size=2), options=Options(lock_timeout=60))
 
@@ -125,8 +125,8 @@ def test_an_update_waits_for_the_one_before_if_it_may(
     assert result.changes == {"same": 1, "update": 1}
 
 
-def test_waiting_ends_when_the_operation_is_cancelled(make_engine: Callable[..., Engine], root: Path) -> None:
-    left_by_somebody(FileBackend(root))
+def test_cancel_stops_waiting_for_lock(make_engine: Callable[..., Engine], root: Path) -> None:
+    create_pulumi_lock(FileBackend(root))
     cancellation = Cancellation()
     cancellation.cancel()
 
@@ -134,27 +134,25 @@ def test_waiting_ends_when_the_operation_is_cancelled(make_engine: Callable[...,
         make_engine().destroy(STACK, options=Options(lock_timeout=1000, cancellation=cancellation))
 
 
-def one(size: int = 1) -> Callable[[], object]:
+def single_resource(size: int = 1) -> Callable[[], object]:
     """Return a program with one resource."""
     return lambda: Thing("a", size=size)
 
 
-def test_a_locked_stack_is_refused_with_the_locks_owner(
-    engine: Engine, stack: StackRef, root: Path, world: World
-) -> None:
-    engine.up(stack, one())
+def test_lock_error_names_owner(engine: Engine, stack: StackRef, root: Path, world: World) -> None:
+    engine.up(stack, single_resource())
     folder = root / ".pulumi/locks/organization/proj/dev"
     content = {"pid": 7, "username": "ann", "hostname": "vm", "timestamp": "2026-01-01T00:00:00Z"}
     (folder / "11111111-2222-3333-4444-555555555555.json").write_text(json.dumps(content))
 
     for operation in (
-        lambda: engine.up(stack, one(2)),
+        lambda: engine.up(stack, single_resource(2)),
         lambda: engine.refresh(stack),
         lambda: engine.remove(stack),
     ):
-        with pytest.raises(ConcurrentUpdateError) as refusal:
+        with pytest.raises(ConcurrentUpdateError) as caught:
             operation()
-        text = str(refusal.value)
+        text = str(caught.value)
         assert text.startswith(
             "the stack is currently locked by 1 lock(s). Either wait for the other process(es)"
         )
@@ -165,23 +163,19 @@ def test_a_locked_stack_is_refused_with_the_locks_owner(
 
     assert engine.outputs(stack).version != ABSENT
     assert engine.cancel(stack) == 1
-    assert engine.up(stack, one(2)).changes == {"same": 1, "update": 1}
+    assert engine.up(stack, single_resource(2)).changes == {"same": 1, "update": 1}
 
 
-def test_files_in_the_lock_folder_are_locks_whatever_they_hold(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_any_file_counts_as_lock(engine: Engine, stack: StackRef, root: Path) -> None:
     folder = root / ".pulumi/locks/organization/proj/dev"
     folder.mkdir(parents=True)
     (folder / "half.tmp").write_bytes(b"\xff{")
 
     with pytest.raises(ConcurrentUpdateError, match="cannot read the lock owner"):
-        engine.up(stack, one())
+        engine.up(stack, single_resource())
 
 
-def test_the_lock_is_held_while_the_program_runs_and_free_afterwards(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
+def test_lock_is_held_only_during_operation(engine: Engine, stack: StackRef, root: Path) -> None:
     folder = root / ".pulumi/locks/organization/proj/dev"
     seen: list[dict[str, Any]] = []
 
@@ -197,19 +191,19 @@ def test_the_lock_is_held_while_the_program_runs_and_free_afterwards(
 
 
 @pytest.mark.parametrize("same_engine", [True, False])
-def test_a_second_writer_is_refused_at_once(
+def test_second_writer_is_rejected_immediately(
     make_engine: Callable[..., Engine], stack: StackRef, world: World, same_engine: bool
 ) -> None:
     first = make_engine()
     second = first if same_engine else make_engine()
-    started, go_on = world.hang("create", "a")
-    running = threading.Thread(target=first.up, args=(stack, one()))
+    started, resume = world.hang("create", "a")
+    running = threading.Thread(target=first.up, args=(stack, single_resource()))
     running.start()
     assert started.wait(20)
 
     with pytest.raises(ConcurrentUpdateError, match="the stack is currently locked by"):
-        second.up(stack, one())
+        second.up(stack, single_resource())
 
-    go_on.set()
+    resume.set()
     running.join(20)
-    assert second.up(stack, one()).changes == {"same": 2}
+    assert second.up(stack, single_resource()).changes == {"same": 2}

@@ -23,7 +23,7 @@ def test_a_backend_without_replace_stores_stacks(base, root, world):
 
 
 @pytest.mark.parametrize(("forced", "syncs"), [(True, 2), (False, 1)])
-def test_only_a_forced_write_syncs_the_folder_too(forced, syncs, tmp_path, monkeypatch):
+def test_only_forced_write_syncs_folder(forced, syncs, tmp_path, monkeypatch):
     synced = []
     monkeypatch.setattr("os.fsync", synced.append)
 

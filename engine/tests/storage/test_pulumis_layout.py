@@ -22,19 +22,19 @@ from engine.tests.fake import Thing, World
 from tests import states
 
 
-def one(size: int = 1) -> Callable[[], object]:
+def single_resource(size: int = 1) -> Callable[[], object]:
     """Return a program with one resource."""
     return lambda: Thing("a", size=size)
 
 
 def files(root: Path) -> set[str]:
     """Return the relative paths of all files, with identifiers and times replaced."""
-    found = {str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()}
-    return {re.sub(r"\d{19}", "<ns>", path) for path in found}
+    paths = {str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()}
+    return {re.sub(r"\d{19}", "<ns>", path) for path in paths}
 
 
-def test_the_layout_is_pulumis(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, one())
+def test_layout_matches_pulumi(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, single_resource())
 
     assert files(root) == {
         ".pulumi/meta.yaml",
@@ -47,10 +47,8 @@ def test_the_layout_is_pulumis(engine: Engine, stack: StackRef, root: Path) -> N
     assert b"\n" not in states.checkpoint_file(root, stack).read_bytes()
 
 
-def test_the_backup_is_the_state_before_the_last_operation(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
-    engine.up(stack, one(1))
+def test_backup_has_previous_state(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, single_resource(1))
     before = states.checkpoint_file(root, stack).read_bytes()
 
     engine.destroy(stack)
@@ -61,18 +59,18 @@ def test_the_backup_is_the_state_before_the_last_operation(
 
 
 def test_a_stack_without_deployment_counts_as_absent(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, one())
+    engine.up(stack, single_resource())
     engine.destroy(stack)
 
-    engine.up(stack, one(), expect=ABSENT)
+    engine.up(stack, single_resource(), expect=ABSENT)
 
     assert engine.outputs(stack).version != ABSENT
 
 
 def test_stacks_are_listed_and_removed(engine: Engine, root: Path) -> None:
     for name in ("b", "a", "with.dots"):
-        engine.up(StackRef("proj", name), one())
-    engine.up(StackRef("other", "c"), one())
+        engine.up(StackRef("proj", name), single_resource())
+    engine.up(StackRef("other", "c"), single_resource())
     assert engine.stacks("proj") == ["a", "b", "with.dots"]
     assert engine.stacks("none") == []
 
@@ -90,27 +88,25 @@ def test_stacks_are_listed_and_removed(engine: Engine, root: Path) -> None:
         engine.remove(StackRef("proj", "b"))
 
 
-def test_a_compressed_checkpoint_is_read_and_replaced_by_a_plain_one(
-    engine: Engine, stack: StackRef, root: Path
-) -> None:
-    engine.up(stack, one(1))
+def test_compressed_checkpoint_is_rewritten_plain(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, single_resource(1))
     plain = states.checkpoint_file(root, stack)
-    packed = plain.with_name("dev.json.gz")
-    packed.write_bytes(gzip.compress(plain.read_bytes()))
+    compressed = plain.with_name("dev.json.gz")
+    compressed.write_bytes(gzip.compress(plain.read_bytes()))
     plain.unlink()
     assert engine.stacks("proj") == ["dev"]
 
-    assert engine.up(stack, one(2)).changes == {"same": 1, "update": 1}
+    assert engine.up(stack, single_resource(2)).changes == {"same": 1, "update": 1}
 
     assert plain.exists()
-    assert not packed.exists()
+    assert not compressed.exists()
 
 
-def test_the_newest_variant_of_a_checkpoint_counts(engine: Engine, stack: StackRef, root: Path) -> None:
-    engine.up(stack, one(1))
+def test_newest_checkpoint_variant_wins(engine: Engine, stack: StackRef, root: Path) -> None:
+    engine.up(stack, single_resource(1))
     plain = states.checkpoint_file(root, stack)
-    packed = plain.with_name("dev.json.gz")
-    packed.write_bytes(gzip.compress(plain.read_bytes()))
+    compressed = plain.with_name("dev.json.gz")
+    compressed.write_bytes(gzip.compress(plain.read_bytes()))
     plain.write_bytes(b'{"version":3,"checkpoint":{"latest":null}}')
     os.utime(plain, (1, 1))
 
@@ -127,40 +123,40 @@ def test_the_newest_variant_of_a_checkpoint_counts(engine: Engine, stack: StackR
         ),
     ],
 )
-def test_layouts_of_other_versions_are_refused(
+def test_rejects_other_layout_versions(
     engine: Engine, stack: StackRef, root: Path, prepare: Callable[[Path], object]
 ) -> None:
     (root / ".pulumi").mkdir(parents=True)
     prepare(root / ".pulumi")
 
     with pytest.raises(CheckpointRefused):
-        engine.up(stack, one())
+        engine.up(stack, single_resource())
     with pytest.raises(CheckpointRefused):
         engine.outputs(stack)
 
 
-def test_a_folder_can_be_given_as_url_or_path(tmp_path: Path, world: World) -> None:
+def test_accepts_folder_url_or_path(tmp_path: Path, world: World) -> None:
     folder = tmp_path / "with space"
     by_url = Engine(FileBackend(f"file://{tmp_path}/with%20space"), {"fake": world.provider})
-    by_url.up(StackRef("proj", "dev"), one())
+    by_url.up(StackRef("proj", "dev"), single_resource())
 
     assert Engine(FileBackend(folder), {}).stacks("proj") == ["dev"]
     with pytest.raises(BackendError, match="is not a directory"):
         FileBackend("s3://bucket")
 
 
-def test_a_folder_that_cannot_be_written_is_an_error_that_names_it(tmp_path: Path, world: World) -> None:
+def test_reports_unwritable_folder(tmp_path: Path, world: World) -> None:
     blocked = tmp_path / "file"
     blocked.write_text("in the way")
 
     with pytest.raises(BackendError, match=r"file/\.pulumi"):
-        Engine(FileBackend(blocked), {"fake": world.provider}).up(StackRef("proj", "dev"), one())
+        Engine(FileBackend(blocked), {"fake": world.provider}).up(StackRef("proj", "dev"), single_resource())
 
 
 def test_resources_can_be_listed(engine: Engine, stack: StackRef) -> None:
-    engine.up(stack, one(3))
+    engine.up(stack, single_resource(3))
 
-    found = {record.urn.rsplit("::", 1)[-1]: record for record in engine.resources(stack)}
+    records = {record.urn.rsplit("::", 1)[-1]: record for record in engine.resources(stack)}
 
-    assert list(found) == ["proj-dev", "default", "a"]
-    assert (found["a"].id, found["a"].inputs, found["a"].outputs["size"]) == ("a-1", {"size": 3}, 3)
+    assert list(records) == ["proj-dev", "default", "a"]
+    assert (records["a"].id, records["a"].inputs, records["a"].outputs["size"]) == ("a-1", {"size": 3}, 3)

@@ -17,14 +17,14 @@ Kind = Literal["none", "gzip", "zstd"]
 MAGIC: dict[Kind, bytes] = {"none": b"{", "gzip": b"\x1f\x8b", "zstd": b"\x28\xb5\x2f\xfd"}
 
 
-def engine_of(root: Path, world: World, kind: Kind = "none", **kept: Any) -> Engine:
-    return Engine(FileBackend(root), {"fake": world.provider}, compression=kind, **kept)
+def engine_of(root: Path, world: World, kind: Kind = "none", **options: Any) -> Engine:
+    return Engine(FileBackend(root), {"fake": world.provider}, compression=kind, **options)
 
 
 def names(root: Path, folder: str) -> list[str]:
     """Return the file names in a folder, times left out."""
-    found = (root / ".pulumi" / folder / "proj").rglob("*")
-    parts = (path.name for path in found if path.is_file())
+    paths = (root / ".pulumi" / folder / "proj").rglob("*")
+    parts = (path.name for path in paths if path.is_file())
     return sorted(".".join(part for part in name.split(".") if not part.isdigit()) for name in parts)
 
 
@@ -37,15 +37,15 @@ def test_compression_covers_states_backups_and_history(root: Path, world: World,
     ending = compression.EXTENSIONS[kind]
     assert names(root, "stacks") == [f"dev.json{ending}", f"dev.json{ending}.bak"]
     assert set(names(root, "backups")) == {f"dev.json{ending}"}
-    packed = [path for path in (root / ".pulumi").rglob("*dev*") if path.is_file()]
-    assert len(packed) == 2 + 4 + 2
-    assert all(path.read_bytes().startswith(MAGIC[kind]) for path in packed)
+    compressed = [path for path in (root / ".pulumi").rglob("*dev*") if path.is_file()]
+    assert len(compressed) == 2 + 4 + 2
+    assert all(path.read_bytes().startswith(MAGIC[kind]) for path in compressed)
     assert engine.outputs(STACK).version
     assert [entry["kind"] for entry in engine.history(STACK)] == ["update", "update"]
 
 
 @pytest.mark.parametrize(("first", "second"), list(itertools.permutations(MAGIC, 2)))
-def test_packing_can_be_changed_at_any_time(root: Path, world: World, first: Kind, second: Kind) -> None:
+def test_compression_can_be_changed(root: Path, world: World, first: Kind, second: Kind) -> None:
     engine_of(root, world, first).up(STACK, lambda: Thing("a", size=1))
 
     engine = engine_of(root, world, second)
@@ -59,28 +59,28 @@ def test_packing_can_be_changed_at_any_time(root: Path, world: World, first: Kin
     assert engine.stacks("proj") == []
 
 
-def test_backups_can_be_left_out(root: Path, world: World) -> None:
+def test_backups_can_be_disabled(root: Path, world: World) -> None:
     engine_of(root, world, backups=False).up(STACK, lambda: Thing("a"))
 
     assert names(root, "backups") == []
     assert len(names(root, "history")) == 2
 
 
-def test_every_checkpoint_can_be_kept(root: Path, world: World) -> None:
+def test_checkpoints_can_be_retained(root: Path, world: World) -> None:
     engine = engine_of(root, world, retain_checkpoints=True)
     engine.up(STACK, lambda: Thing("a"))
 
-    kept = [
+    retained = [
         path for path in states.checkpoint_file(root, STACK).parent.iterdir() if path.suffix[1:].isdigit()
     ]
-    assert len(kept) >= 2
-    assert max(kept).read_bytes() == states.checkpoint_file(root, STACK).read_bytes()
+    assert len(retained) >= 2
+    assert max(retained).read_bytes() == states.checkpoint_file(root, STACK).read_bytes()
     assert engine.stacks("proj") == ["dev"]
     assert engine.outputs(STACK).version
 
 
-class Counting(FileBackend):
-    """A folder that notes which calls are made, and what they list."""
+class CountingBackend(FileBackend):
+    """A file backend that records its calls and the size of each listing."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -111,9 +111,9 @@ class Counting(FileBackend):
         super().delete(key)
 
     def list(self, folder: str) -> list[str]:
-        found = super().list(folder)
-        self.calls.append(f"list of {len(found)}")
-        return found
+        entries = super().list(folder)
+        self.calls.append(f"list of {len(entries)}")
+        return entries
 
     def modified(self, *keys: str) -> dict[str, float]:
         self.calls.append("modified")
@@ -121,12 +121,12 @@ class Counting(FileBackend):
 
 
 @pytest.mark.parametrize("change", ["none", "one resource", "a new stack", "destroy"])
-def test_an_update_costs_the_same_among_a_thousand_stacks(root: Path, world: World, change: str) -> None:
+def test_update_cost_is_independent_of_stack_count(root: Path, world: World, change: str) -> None:
     """The same calls, and no listing that is longer."""
 
     def calls_of(others: int) -> list[str]:
         folder = root / str(others)
-        backend = Counting(folder)
+        backend = CountingBackend(folder)
         engine = Engine(backend, {"fake": world.provider}, parallel=1)
         engine.up(STACK, lambda: Thing("a", size=1))
         data = states.checkpoint_file(folder, STACK).read_bytes()

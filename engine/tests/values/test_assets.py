@@ -111,11 +111,11 @@ def test_folders(folder: Path) -> None:
     )
 
 
-def test_packed_members_are_unpacked(folder: Path, tmp_path: Path) -> None:
-    with zipfile.ZipFile(tmp_path / "z.zip", "w") as packed:
-        packed.writestr("./a/b", "1")
-        packed.writestr("d/", "")
-        packed.writestr("q", "2" * 700)
+def test_nested_archives_are_expanded(folder: Path, tmp_path: Path) -> None:
+    with zipfile.ZipFile(tmp_path / "z.zip", "w") as zip_file:
+        zip_file.writestr("./a/b", "1")
+        zip_file.writestr("d/", "")
+        zip_file.writestr("q", "2" * 700)
     with tarfile.open(tmp_path / "t.tgz", "w:gz") as stream:
         stream.add(folder / "a", arcname="./a")
         stream.add(folder / "a.txt", arcname="a.txt")
@@ -126,7 +126,7 @@ def test_packed_members_are_unpacked(folder: Path, tmp_path: Path) -> None:
     assert with_hash(mixed).hash == "0b6d222e6a79b737121eb683e182de1072772e2d76e61f8b6c2e3fb182da90ca"
 
 
-def test_a_packed_file_by_itself_is_hashed_as_it_is(tmp_path: Path) -> None:
+def test_archive_file_is_hashed_verbatim(tmp_path: Path) -> None:
     (tmp_path / "x.tar").write_bytes(b"anything")
     (tmp_path / "x").write_bytes(b"anything")
 
@@ -163,7 +163,7 @@ def test_assets(tmp_path: Path) -> None:
         (Archive(path="nowhere.zip"), ValueError, "cannot read the archive at 'nowhere.zip'"),
     ],
 )
-def test_assets_that_cannot_be_read_are_refused(
+def test_rejects_unreadable_assets(
     value: Asset | Archive, error: type[Exception], text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -172,7 +172,7 @@ def test_assets_that_cannot_be_read_are_refused(
         with_hash(value)
 
 
-def test_a_damaged_archive_inside_another_is_refused(tmp_path: Path) -> None:
+def test_rejects_corrupt_nested_archive(tmp_path: Path) -> None:
     for name in ("bad.zip", "bad.tgz"):
         (tmp_path / name).write_bytes(b"no archive")
         with pytest.raises(ValueError, match="cannot read the archive"):
@@ -192,6 +192,6 @@ def test_archives_hash_as_pulumi_hashes_them() -> None:
     )
 
 
-def test_remote_assets_are_refused() -> None:
+def test_rejects_remote_assets() -> None:
     with pytest.raises(Unsupported, match="remote assets"):
         wire.from_struct(wire.to_struct({"x": Asset(uri="https://example.com/a")}))

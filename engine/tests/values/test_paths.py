@@ -18,17 +18,17 @@ def test_paths_are_written_as_in_pulumi(text: str, path: tuple[str | int, ...]) 
     assert parse(text) == path
 
 
-def test_a_malformed_path_is_refused_with_the_place() -> None:
+def test_malformed_path_error_has_position() -> None:
     with pytest.raises(ValueError, match="at character 5"):
         parse("spec[")
 
 
-def test_a_path_covers_what_is_below_it() -> None:
+def test_path_covers_descendants() -> None:
     assert covers(parse("spec.*"), parse("spec.ports[0]"))
     assert not covers(parse("spec.ports"), parse("spec"))
 
 
-def test_values_at_ignored_paths_are_those_of_before() -> None:
+def test_ignored_paths_keep_old_values() -> None:
     old = {"kept": 1, "list": [{"a": 1, "b": 1}]}
     new = {"kept": 2, "list": [{"a": 2, "b": 2}], "gone": 3}
 

@@ -1,4 +1,4 @@
-"""Values on their way to the SDK and back."""
+"""Serialization of values to and from the SDK."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ def test_values_survive_the_wire(props: dict[str, Any]) -> None:
     assert same(wire.from_struct(wire.to_struct(props)), props)
 
 
-def test_output_values_become_what_they_hold() -> None:
+def test_output_values_are_unwrapped() -> None:
     struct = wire.to_struct({})
     for key, fields in {
         "known": {"value": 1},

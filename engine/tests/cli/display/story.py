@@ -1,4 +1,4 @@
-"""An operation as its events tell it, for tests of the display."""
+"""Builds sequences of engine events for display tests."""
 
 import itertools
 from typing import Any
@@ -15,35 +15,37 @@ def urn(name: str, type_: str = "fake:index:Thing", parent: str = STACK) -> str:
     return urns.make("dev", "shop", parent, type_, name)
 
 
-class Story:
-    """A board and a clock, told what happens."""
+class EventFeed:
+    """Feeds engine events to a board, with a fake clock."""
 
     def __init__(self, *, preview: bool = False, planned: frozenset[tuple[str, str]] | None = None) -> None:
         self.board = Board("shop", "dev", preview=preview, planned=planned)
         self.now = 0.0
         self._sequence = itertools.count()
 
-    def begin(self, name: str, op: str, **metadata: Any) -> "Story":
-        return self._tell("resourcePreEvent", {"metadata": self._metadata(name, op, metadata)})
+    def begin(self, name: str, op: str, **metadata: Any) -> "EventFeed":
+        return self._emit("resourcePreEvent", {"metadata": self._metadata(name, op, metadata)})
 
-    def end(self, name: str, op: str, **metadata: Any) -> "Story":
-        return self._tell("resOutputsEvent", {"metadata": self._metadata(name, op, metadata)})
+    def end(self, name: str, op: str, **metadata: Any) -> "EventFeed":
+        return self._emit("resOutputsEvent", {"metadata": self._metadata(name, op, metadata)})
 
-    def fail(self, name: str, op: str, **metadata: Any) -> "Story":
-        return self._tell("resOpFailedEvent", {"metadata": self._metadata(name, op, metadata)})
+    def fail(self, name: str, op: str, **metadata: Any) -> "EventFeed":
+        return self._emit("resOpFailedEvent", {"metadata": self._metadata(name, op, metadata)})
 
-    def do(self, name: str, op: str, **metadata: Any) -> "Story":
+    def do(self, name: str, op: str, **metadata: Any) -> "EventFeed":
         return self.begin(name, op, **metadata).end(name, op, **metadata)
 
-    def say(self, text: str, severity: str = "info", *, name: str = "", ephemeral: bool = False) -> "Story":
+    def log(
+        self, text: str, severity: str = "info", *, name: str = "", ephemeral: bool = False
+    ) -> "EventFeed":
         body = {"message": text, "severity": severity, "ephemeral": ephemeral}
-        return self._tell("diagnosticEvent", {**body, **({"urn": urn(name)} if name else {})})
+        return self._emit("diagnosticEvent", {**body, **({"urn": urn(name)} if name else {})})
 
-    def finish(self, **changes: int) -> "Story":
+    def finish(self, **changes: int) -> "EventFeed":
         body = {"resourceChanges": changes, "durationSeconds": 61, "result": "succeeded"}
-        return self._tell("summaryEvent", body)
+        return self._emit("summaryEvent", body)
 
-    def wait(self, seconds: float) -> "Story":
+    def wait(self, seconds: float) -> "EventFeed":
         self.now += seconds
         return self
 
@@ -51,24 +53,24 @@ class Story:
         lines = tree.lines(self.board, self.now, DisplayOptions(**choices), height=height)
         return [line.plain.rstrip() for line in lines]
 
-    def _metadata(self, name: str, op: str, more: dict[str, Any]) -> dict[str, Any]:
-        named = STACK if name == "stack" else more.pop("urn", urn(name))
-        state = {"urn": named, "type": urns.parse(named).type, "custom": True}
-        state["parent"] = more.pop("parent", "" if name == "stack" else STACK)
-        old = more.pop("old", None if op == "create" else {})
-        new = more.pop("new", None if op.startswith("delete") else {})
+    def _metadata(self, name: str, op: str, overrides: dict[str, Any]) -> dict[str, Any]:
+        resource_urn = STACK if name == "stack" else overrides.pop("urn", urn(name))
+        state = {"urn": resource_urn, "type": urns.parse(resource_urn).type, "custom": True}
+        state["parent"] = overrides.pop("parent", "" if name == "stack" else STACK)
+        old = overrides.pop("old", None if op == "create" else {})
+        new = overrides.pop("new", None if op.startswith("delete") else {})
         return {
             "op": op,
-            "urn": named,
+            "urn": resource_urn,
             "type": state["type"],
             "old": None if old is None else {**state, **old},
             "new": None if new is None else {**state, **new},
             "keys": [],
             "diffs": [],
             "detailedDiff": None,
-            **more,
+            **overrides,
         }
 
-    def _tell(self, kind: str, body: dict[str, Any]) -> "Story":
+    def _emit(self, kind: str, body: dict[str, Any]) -> "EventFeed":
         self.board.apply({"sequence": next(self._sequence), kind: body}, self.now)
         return self

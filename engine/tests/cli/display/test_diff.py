@@ -1,21 +1,21 @@
-"""Differences as text."""
+"""Rendering of resource diffs."""
 
 from typing import Any
 
 from engine.cli.display import diff, summary
 from engine.cli.display.tree import DisplayOptions
-from engine.tests.cli.display.story import Story, urn
+from engine.tests.cli.display.story import EventFeed, urn
 from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXT
 
-SECRETED = {SIGNATURE: SECRET, "ciphertext": "[secret]"}
+MASKED_SECRET = {SIGNATURE: SECRET, "ciphertext": "[secret]"}
 
 
 def differences(**metadata: Any) -> list[str]:
-    story = Story().do("thing", metadata.pop("op", "update"), **metadata)
-    return [line.plain for line in summary.differences(story.board, DisplayOptions())]
+    feed = EventFeed().do("thing", metadata.pop("op", "update"), **metadata)
+    return [line.plain for line in summary.differences(feed.board, DisplayOptions())]
 
 
-def test_the_diff_shows_paths_with_old_and_new_values() -> None:
+def test_diff_shows_old_and_new_values() -> None:
     lines = differences(
         old={"id": "t-1", "inputs": {"a": {"b": [1, 2]}, "same": 1, "gone": "x"}},
         new={"inputs": {"a": {"b": [1, 3]}, "same": 1, "fresh": UNKNOWN_TEXT}},
@@ -31,7 +31,7 @@ def test_the_diff_shows_paths_with_old_and_new_values() -> None:
     ]
 
 
-def test_the_diff_of_a_provider_is_taken_at_its_word() -> None:
+def test_uses_detailed_diff_from_provider() -> None:
     lines = differences(
         op="replace",
         old={"inputs": {"n": 1}, "outputs": {"n": 1, "status": "old"}},
@@ -50,21 +50,21 @@ def test_the_diff_of_a_provider_is_taken_at_its_word() -> None:
     ]
 
 
-def test_a_changed_secret_is_named_and_never_shown() -> None:
+def test_changed_secret_is_masked() -> None:
     lines = differences(
-        old={"inputs": {"token": SECRETED}}, new={"inputs": {"token": SECRETED}}, diffs=["token"]
+        old={"inputs": {"token": MASKED_SECRET}}, new={"inputs": {"token": MASKED_SECRET}}, diffs=["token"]
     )
 
     assert lines[-1] == "      ~ token: [secret] => [secret]"
 
 
-def test_long_texts_show_the_lines_that_differ() -> None:
+def test_multiline_strings_show_line_diff() -> None:
     lines = differences(old={"inputs": {"t": "a\nb\nc\n"}}, new={"inputs": {"t": "a\nB\nc\n"}})
 
     assert [line.strip() for line in lines[-5:]] == ["@@ -1,3 +1,3 @@", "a", "-b", "+B", "c"]
 
 
-def test_properties_of_a_new_resource_are_listed() -> None:
+def test_lists_properties_of_new_resource() -> None:
     lines = differences(
         op="create", new={"inputs": {"name": "x", "n": {"a": [True, None]}, "__defaults": []}}
     )

@@ -8,15 +8,15 @@ def test_every_kind_of_step_has_a_label() -> None:
     assert [op for op in Op if op not in STEP_LABELS] == []
 
 
-def test_a_kind_that_nobody_knows_is_shown_by_its_own_name() -> None:
+def test_unknown_operation_uses_its_name() -> None:
     assert (labels_for("melt").sign, labels_for("melt").failed) == ("? ", "melt failed")
 
 
-def test_changes_are_counted_in_pulumis_order_and_the_rest_is_left_out() -> None:
+def test_change_counts_follow_pulumi_order() -> None:
     counts = {"same": 4, "delete": 1, "melt": 2, "create": 3, "update": 0, "read": 1}
 
     assert changes_in_order(counts) == [("create", 3), ("delete", 1), ("melt", 2)]
 
 
-def test_one_is_not_many() -> None:
+def test_pluralizes_counts() -> None:
     assert (plural(1, "change"), plural(2, "change")) == ("1 change", "2 changes")

@@ -2,32 +2,35 @@
 
 from engine.cli.display import summary
 from engine.cli.display.tree import DisplayOptions
-from engine.tests.cli.display.story import Story
+from engine.tests.cli.display.story import EventFeed
 from engine.values.signatures import SECRET, SIGNATURE
 
-SECRETED = {SIGNATURE: SECRET, "ciphertext": "[secret]"}
+MASKED_SECRET = {SIGNATURE: SECRET, "ciphertext": "[secret]"}
 
 
-def test_a_failure_stands_out_and_is_explained_at_the_end() -> None:
-    story = (
-        Story().begin("thing", "create").say("no room\nat all", "error", name="thing").fail("thing", "create")
+def test_failure_is_highlighted_and_explained() -> None:
+    feed = (
+        EventFeed()
+        .begin("thing", "create")
+        .log("no room\nat all", "error", name="thing")
+        .fail("thing", "create")
     )
-    story.finish()
+    feed.finish()
 
-    assert "**creating failed**" in story.tree()[-1]
-    assert [line.plain for line in summary.final_report(story.board, DisplayOptions(), outputs=True)][:4] == [
+    assert "**creating failed**" in feed.tree()[-1]
+    assert [line.plain for line in summary.final_report(feed.board, DisplayOptions(), outputs=True)][:4] == [
         "Diagnostics:",
         "  fake:index:Thing (thing):",
         "    error: no room",
         "    at all",
     ]
-    assert "    1 errored" in [line.plain for line in summary.summary(story.board)]
+    assert "    1 errored" in [line.plain for line in summary.summary(feed.board)]
 
 
-def test_a_preview_tells_of_outputs_that_change_alone() -> None:
+def test_preview_lists_only_changed_outputs() -> None:
     old = {"outputs": {"same": 1, "other": 1}}
-    changing = Story(preview=True).do("stack", "same", old=old, new={"outputs": {"same": 1, "other": 2}})
-    unchanged = Story(preview=True).do("stack", "same", old=old, new=old)
+    changing = EventFeed(preview=True).do("stack", "same", old=old, new={"outputs": {"same": 1, "other": 2}})
+    unchanged = EventFeed(preview=True).do("stack", "same", old=old, new=old)
 
     assert [line.plain for line in summary.output_lines(changing.board)] == [
         "Outputs:",
@@ -37,8 +40,10 @@ def test_a_preview_tells_of_outputs_that_change_alone() -> None:
     assert summary.output_lines(unchanged.board) == []
 
 
-def test_the_summary_counts_in_pulumis_words() -> None:
-    lines = [line.plain for line in summary.summary(Story().finish(create=2, update=1, same=3, read=4).board)]
+def test_summary_matches_pulumi_format() -> None:
+    lines = [
+        line.plain for line in summary.summary(EventFeed().finish(create=2, update=1, same=3, read=4).board)
+    ]
 
     assert lines == [
         "Resources:",
@@ -51,19 +56,19 @@ def test_the_summary_counts_in_pulumis_words() -> None:
     ]
 
 
-def test_a_preview_says_what_it_would_do() -> None:
-    lines = [line.plain for line in summary.summary(Story(preview=True).finish(delete=1).board)]
+def test_preview_summary_lists_planned_changes() -> None:
+    lines = [line.plain for line in summary.summary(EventFeed(preview=True).finish(delete=1).board)]
 
     assert lines == ["Resources:", "    - 1 to delete", ""]
 
 
-def test_outputs_show_what_changes_and_hide_secrets() -> None:
-    story = Story().begin("stack", "same")
-    old = {"outputs": {"a": 1, "gone": "x", "password": SECRETED, "kept": True}}
-    new = {"outputs": {"a": 2, "fresh": [1], "password": SECRETED, "kept": True}}
-    story.end("stack", "same", old=old, new=new)
+def test_outputs_show_changes_and_mask_secrets() -> None:
+    feed = EventFeed().begin("stack", "same")
+    old = {"outputs": {"a": 1, "gone": "x", "password": MASKED_SECRET, "kept": True}}
+    new = {"outputs": {"a": 2, "fresh": [1], "password": MASKED_SECRET, "kept": True}}
+    feed.end("stack", "same", old=old, new=new)
 
-    assert [line.plain for line in summary.output_lines(story.board)] == [
+    assert [line.plain for line in summary.output_lines(feed.board)] == [
         "Outputs:",
         "  ~ a       : 1 => 2",
         "  + fresh   : [1]",

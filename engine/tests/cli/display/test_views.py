@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from engine.tests.cli.conftest import Shop
+from engine.tests.cli.conftest import SampleProject
 
 pytestmark = pytest.mark.long
 
@@ -14,7 +14,7 @@ def events(text: str, kind: str) -> list[dict[str, Any]]:
     return [event[kind] for event in map(json.loads, text.splitlines()) if kind in event]
 
 
-def test_json_is_the_stream_of_events_with_the_programs_prints(dev: Shop) -> None:
+def test_json_stream_includes_program_output(dev: SampleProject) -> None:
     dev.write("__main__.py", "print('hello')\nimport pulumi\npulumi.export('x', 1)\n")
 
     out = dev.ok("up", "--yes", "--skip-preview", "--json")
@@ -26,7 +26,7 @@ def test_json_is_the_stream_of_events_with_the_programs_prints(dev: Shop) -> Non
     assert events(out, "summaryEvent")[0]["resourceChanges"] == {"create": 1}
 
 
-def test_output_of_the_program_shows_no_secret_configuration(dev: Shop) -> None:
+def test_program_output_masks_secret_config(dev: SampleProject) -> None:
     dev.ok("config", "set", "--secret", "token", "s3cr3t-token")
     dev.write(
         "__main__.py",
@@ -38,7 +38,7 @@ def test_output_of_the_program_shows_no_secret_configuration(dev: Shop) -> None:
     )
 
     for flags in ((), ("--json",)):
-        ended = dev.run("preview", *flags)
-        assert "by [secret]" in ended.out
-        assert "ValueError: [secret]" in ended.out
-        assert "s3cr3t" not in ended.out + ended.err
+        result = dev.run("preview", *flags)
+        assert "by [secret]" in result.out
+        assert "ValueError: [secret]" in result.out
+        assert "s3cr3t" not in result.out + result.err

@@ -1,4 +1,4 @@
-"""Kinds: where they are known from, and what happens without them."""
+"""Kind discovery and errors for missing kinds."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def check(provider: KubernetesProvider, token: str, news, olds=None):
     return provider.check(urn=urn(token), olds=olds or {}, news=news, random_seed=SEED)
 
 
-def test_the_scope_of_a_custom_kind_is_known_from_its_definition_in_the_same_program(provider):
+def test_scope_comes_from_crd_in_program(provider):
     definition = {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -56,20 +56,20 @@ def test_the_scope_of_a_custom_kind_is_known_from_its_definition_in_the_same_pro
         pytest.param(None, id="null"),
     ],
 )
-def test_a_malformed_definition_is_left_to_the_server(provider, spec):
+def test_malformed_crd_is_passed_to_server(provider, spec):
     news = {"metadata": {"name": "ks.g"}, "spec": spec}
     result = check(provider, "kubernetes:apiextensions.k8s.io/v1:CustomResourceDefinition", news)
 
     assert (result.failures, result.inputs["spec"]) == ((), spec)
 
 
-def test_a_kind_that_this_server_does_not_serve_is_not_waited_for(provider, server):
+def test_unserved_builtin_kind_fails_immediately(provider, server):
     with pytest.raises(ProviderError, match="nothing at"):
         provider.create(urn=URN, inputs=inputs(a="1"))
     assert len(server.requests) == 1
 
 
-def test_a_kind_that_the_cluster_lacks_is_named_with_the_remedy(provider, server, monkeypatch):
+def test_missing_kind_error_suggests_crd(provider, server, monkeypatch):
     monkeypatch.setattr("engine.kubernetes.objects.addressing.KIND_RETRY_DELAYS", (0.01,))
     urn = "urn:pulumi:dev::project::kubernetes:example.com/v1:Zone::zone"
     zone = {"apiVersion": "example.com/v1", "kind": "Zone", "metadata": {"name": "z", "namespace": "n"}}
@@ -78,7 +78,7 @@ def test_a_kind_that_the_cluster_lacks_is_named_with_the_remedy(provider, server
         provider.create(urn=urn, inputs=zone)
 
 
-def test_no_cluster_is_an_error_only_when_one_is_needed(monkeypatch, tmp_path):
+def test_preview_needs_no_cluster(monkeypatch, tmp_path):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     provider = KubernetesProviders()()

@@ -7,21 +7,21 @@ from engine.provider import ProviderError
 
 
 def annotated(kind="Deployment", **annotations):
-    found = {f"pulumi.com/{name}": value for name, value in annotations.items()}
-    return {"kind": kind, "metadata": {"annotations": found}}
+    prefixed = {f"pulumi.com/{name}": value for name, value in annotations.items()}
+    return {"kind": kind, "metadata": {"annotations": prefixed}}
 
 
-def test_a_deletion_waits_for_dependents_unless_there_can_be_none_or_it_says_otherwise():
+def test_propagation_policy_defaults_and_override():
     assert propagation_policy(annotated()) == "Foreground"
     assert propagation_policy(annotated("ConfigMap")) == "Background"
     assert propagation_policy(annotated(deletionPropagationPolicy="orphan")) == "Orphan"
 
 
-def test_a_policy_that_there_is_not_is_refused():
+def test_rejects_unknown_propagation_policy():
     with pytest.raises(ProviderError, match="must be one of orphan, background, foreground"):
         propagation_policy(annotated(deletionPropagationPolicy="soon"))
 
 
-def test_true_may_have_capitals():
+def test_true_is_case_insensitive():
     assert is_true(annotated(skipAwait="True"), "skipAwait")
     assert not is_true(annotated(skipAwait="yes"), "skipAwait")

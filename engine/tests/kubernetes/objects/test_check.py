@@ -1,4 +1,4 @@
-"""Checked inputs: made-up names, namespaces, numbers, secrets, unknowns."""
+"""Input checks: generated names, namespaces, numbers, secrets and unknowns."""
 
 from engine.kubernetes import KubernetesProvider
 from engine.values.model import UNKNOWN, Secret
@@ -18,7 +18,7 @@ def config_map(**metadata):
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "b"}}
 
 
-def test_preview_and_update_make_up_the_same_name(provider):
+def test_generated_name_is_deterministic(provider):
     first = check(provider, "kubernetes:core/v1:ConfigMap", config_map())
     second = check(provider, "kubernetes:core/v1:ConfigMap", config_map())
 
@@ -27,7 +27,7 @@ def test_preview_and_update_make_up_the_same_name(provider):
     assert first.inputs["metadata"]["name"].startswith("thing-")
 
 
-def test_a_made_up_name_is_kept_by_later_updates(provider):
+def test_generated_name_is_stable(provider):
     old = check(provider, "kubernetes:core/v1:ConfigMap", config_map()).inputs
     later = provider.check(
         urn=urn("kubernetes:core/v1:ConfigMap"),
@@ -40,7 +40,7 @@ def test_a_made_up_name_is_kept_by_later_updates(provider):
     assert later["metadata"]["labels"] == {"a": "b"}
 
 
-def test_a_chosen_name_is_not_adopted_when_the_program_drops_it(provider):
+def test_explicit_name_is_not_reused_when_removed(provider):
     old = config_map(name="chosen", namespace="default")
 
     assert (
@@ -49,7 +49,7 @@ def test_a_chosen_name_is_not_adopted_when_the_program_drops_it(provider):
     )
 
 
-def test_the_contexts_namespace_is_filled_in_for_namespaced_kinds_only(server):
+def test_default_namespace_applies_to_namespaced_kinds(server):
     from engine.kubernetes import KubernetesProviders
 
     providers = KubernetesProviders()
@@ -65,7 +65,7 @@ def test_the_contexts_namespace_is_filled_in_for_namespaced_kinds_only(server):
     providers.close()
 
 
-def test_fields_that_only_the_server_writes_are_removed(provider):
+def test_removes_server_managed_fields(provider):
     inputs = check(
         provider, "kubernetes:core/v1:ConfigMap", config_map(name="a", uid="1", resourceVersion="2")
     ).inputs
@@ -85,7 +85,7 @@ def test_whole_numbers_become_integers(provider):
     assert (replicas, type(replicas)) == (1, int)
 
 
-def test_plain_strings_of_a_secret_become_secret_base64(provider):
+def test_string_data_becomes_secret_base64(provider):
     news = {
         "apiVersion": "v1",
         "kind": "Secret",
@@ -99,7 +99,7 @@ def test_plain_strings_of_a_secret_become_secret_base64(provider):
     assert "stringData" not in inputs
 
 
-def test_unknown_secret_data_stays_as_it_is(provider):
+def test_unknown_secret_data_is_unchanged(provider):
     news = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}, "stringData": {"k": UNKNOWN}}
 
     assert check(provider, "kubernetes:core/v1:Secret", news).inputs["stringData"] == Secret({"k": UNKNOWN})
@@ -111,7 +111,7 @@ def test_unknown_metadata_is_left_alone(provider):
     assert check(provider, "kubernetes:core/v1:ConfigMap", news).inputs == news
 
 
-def test_generated_names_are_refused_with_the_way_out(provider):
+def test_rejects_generate_name_with_hint(provider):
     result = check(provider, "kubernetes:core/v1:ConfigMap", config_map(generateName="a-"))
 
     assert result.failures[0].property == "metadata.generateName"

@@ -4,7 +4,7 @@ from engine.tests.kubernetes.settings_map import live
 from tests.tinyserver import Answer
 
 
-def test_a_kind_is_looked_up_once(provider, server):
+def test_kind_discovery_is_cached(provider, server):
     urn = "urn:pulumi:dev::project::kubernetes:example.com/v1:Zone::zone"
     resources = {"resources": [{"name": "zones", "kind": "Zone", "namespaced": True}]}
     zone = {"apiVersion": "example.com/v1", "kind": "Zone", "metadata": {"name": "z", "namespace": "n"}}

@@ -1,4 +1,4 @@
-"""Rules of the diff that the golden edits do not reach, and its laws for any documents."""
+"""Diff rules that the golden edits do not cover, and property-based tests."""
 
 from unittest import mock
 
@@ -17,13 +17,13 @@ def deployment(**spec):
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
 
 
-def test_a_zero_that_go_would_not_write_is_no_change():
+def test_omitempty_zero_is_not_a_change():
     old, new = deployment(paused=True), deployment(paused=True, minReadySeconds=0)
 
     assert not verdict(old, new).changes
 
 
-def test_a_zero_that_means_something_is_a_change():
+def test_pointer_zero_is_a_change():
     """Go has a pointer here, so 0 is not the same as nothing."""
     old = kind("batch/v1", "Job", spec={"backoffLimit": 0})
     new = kind("batch/v1", "Job", spec={"backoffLimit": 0, "ttlSecondsAfterFinished": 0})
@@ -31,30 +31,30 @@ def test_a_zero_that_means_something_is_a_change():
     assert details(verdict(old, new)) == {"spec.ttlSecondsAfterFinished": "add"}
 
 
-def test_empty_values_under_the_users_own_keys_count():
+def test_empty_user_values_are_changes():
     old, new = kind("v1", "ConfigMap", data={}), kind("v1", "ConfigMap", data={"name": ""})
 
     assert details(verdict(old, new)) == {"data": "add-replace"}
 
 
-def test_fields_that_the_server_dropped_are_no_change():
+def test_ignores_fields_dropped_by_server():
     misspelt = deployment(replicas=1, replicaas=2)
 
     assert not verdict(misspelt, misspelt, live=deployment(replicas=1)).changes
 
 
-def test_drift_in_the_recorded_object_is_a_change():
-    wanted = deployment(replicas=1)
+def test_recorded_drift_is_a_change():
+    desired = deployment(replicas=1)
 
-    assert details(verdict(wanted, wanted, live=deployment(replicas=5))) == {"spec.replicas": "update"}
+    assert details(verdict(desired, desired, live=deployment(replicas=5))) == {"spec.replicas": "update"}
 
 
-def test_numbers_are_compared_by_value_and_never_with_booleans():
+def test_numbers_compare_by_value():
     assert not verdict(deployment(replicas=1), deployment(replicas=1.0)).changes
     assert verdict(deployment(replicas=1), deployment(replicas=True)).changes
 
 
-def test_a_value_that_only_the_run_will_know_is_a_change():
+def test_unknown_value_is_a_change():
     diff = verdict(deployment(replicas=1), deployment(replicas=UNKNOWN))
 
     assert details(diff) == {"spec.replicas": "update"}
@@ -68,13 +68,13 @@ def test_an_unknown_name_replaces_without_deleting_first():
     assert (diff.replaces, diff.delete_before_replace) == (("metadata.name",), False)
 
 
-def test_ignored_paths_and_what_is_below_them_are_left_out():
+def test_skips_ignored_paths_and_children():
     old, new = deployment(replicas=1, template={"a": 1}), deployment(replicas=2, template={"a": 2})
 
     assert details(verdict(old, new, ignored=("spec.template",))) == {"spec.replicas": "update"}
 
 
-def test_the_namespace_default_is_the_same_written_or_not():
+def test_omitted_namespace_equals_default():
     old, new = deployment(replicas=1), deployment(replicas=1)
     del old["metadata"]["namespace"]
 
@@ -90,7 +90,7 @@ def test_the_namespace_default_is_the_same_written_or_not():
         pytest.param(("data", "parser-id"), "data.parser-id", id="dash"),
     ],
 )
-def test_paths_are_written_as_pulumi_writes_them(path, text):
+def test_path_format_matches_pulumi(path, text):
     assert path_text(path) == text
 
 
@@ -134,8 +134,8 @@ def test_paths_are_written_as_pulumi_writes_them(path, text):
         ),
     ],
 )
-def test_diffs_of_further_kinds_are_those_of_pulumis_provider(api_version, name, old, new, expected):
-    """Asked of its version 4.32, with states that it had made itself."""
+def test_other_kinds_match_pulumi_provider(api_version, name, old, new, expected):
+    """Expected values come from pulumi-kubernetes 4.32, with states that it wrote."""
     diff = verdict(kind(api_version, name, spec=old), kind(api_version, name, spec=new))
 
     assert details(diff) == expected
@@ -150,7 +150,7 @@ def test_unchanged_inputs_are_no_difference(kind, content):
 
 
 @given(KINDS, OBJECTS, OBJECTS)
-def test_fields_that_only_the_server_has_are_no_difference(kind, content, extra):
+def test_ignores_server_only_fields(kind, content, extra):
     inputs = document(kind, content)
     live = {**{f"server-{key}": value for key, value in extra.items()}, **inputs, "status": extra}
     diff = compare(old_inputs=inputs, live=live, news=inputs, namespaced=True)
@@ -159,7 +159,7 @@ def test_fields_that_only_the_server_has_are_no_difference(kind, content, extra)
 
 
 @given(KINDS, OBJECTS, OBJECTS, st.booleans())
-def test_the_quick_answer_for_unchanged_objects_is_that_of_a_comparison(kind, content, other, is_covered):
+def test_fast_path_matches_full_comparison(kind, content, other, is_covered):
     inputs, live = document(kind, content), document(kind, {**other, **content} if is_covered else other)
     quick = compare(old_inputs=inputs, live=live, news=inputs, namespaced=True)
     with mock.patch("engine.kubernetes.objects.diff._covers", return_value=False):
@@ -169,7 +169,7 @@ def test_the_quick_answer_for_unchanged_objects_is_that_of_a_comparison(kind, co
 
 
 @given(OBJECTS, OBJECTS)
-def test_a_difference_is_found_exactly_where_normal_forms_differ(old, new):
+def test_diff_agrees_with_normal_forms(old, new):
     kind = ("serving.knative.dev/v1", "Service")
     before, after = document(kind, old), document(kind, new)
     diff = compare(old_inputs=before, live=before, news=after, namespaced=True)
@@ -178,16 +178,16 @@ def test_a_difference_is_found_exactly_where_normal_forms_differ(old, new):
 
 
 @given(VALUES, VALUES)
-def test_changes_lead_from_one_value_to_the_other(base, new):
+def test_changes_are_complete_and_unique(base, new):
     """Whatever changed lies at or below a reported path."""
-    found = list(changes(base, new))
+    reported = list(changes(base, new))
 
-    assert bool(found) == (not equal(base, new))
-    assert len({change.path for change in found}) == len(found)
+    assert bool(reported) == (not equal(base, new))
+    assert len({change.path for change in reported}) == len(reported)
 
 
 @given(VALUES)
-def test_pruning_to_a_things_own_shape_keeps_it(value):
+def test_pruning_to_own_shape_is_identity(value):
     assert prune(value, value) == value
 
 
@@ -199,7 +199,7 @@ def test_pruning_is_idempotent(live, shape):
 
 
 @given(st.lists(st.text('ab."[]', max_size=3) | st.integers(0, 9), min_size=1, max_size=4))
-def test_path_texts_quote_what_would_be_ambiguous(path):
+def test_path_text_brackets_indexes(path):
     text = path_text(tuple(path))
 
     assert all(f"[{part}]" in text for part in path if isinstance(part, int))

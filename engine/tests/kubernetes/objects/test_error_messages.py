@@ -1,9 +1,9 @@
-"""Errors of the API server, in words that say what to do."""
+"""Actionable messages for API server errors."""
 
 import pytest
 
 from engine.provider import PartialFailure, ProviderError
-from engine.tests.kubernetes.settings_map import URN, inputs, live, ours, outputs, update
+from engine.tests.kubernetes.settings_map import URN, inputs, live, outputs, own_managed_fields, update
 from tests.tinyserver import Answer, status
 
 
@@ -23,18 +23,18 @@ from tests.tinyserver import Answer, status
         ('pods "a" is forbidden: violates PodSecurity "baseline:latest": host namespaces', False),
     ],
 )
-def test_a_refusal_names_who_refused(provider, server, message, is_about_the_account):
+def test_forbidden_error_distinguishes_rbac(provider, server, message, is_about_the_account):
     server.answers = [status(403, "Forbidden", message)]
 
-    with pytest.raises(ProviderError) as refused:
+    with pytest.raises(ProviderError) as caught:
         provider.create(urn=URN, inputs=inputs(a="1"))
 
-    text = str(refused.value)
+    text = str(caught.value)
     assert message in text
     assert ("permission denied" in text) is is_about_the_account
 
 
-def test_an_existing_object_is_not_taken_over(provider, server):
+def test_existing_object_is_not_adopted(provider, server):
     exists = status(409, "AlreadyExists", 'configmaps "settings" already exists')
     server.answers = [exists, Answer(200, live(inputs(a="theirs")))]
 
@@ -44,15 +44,15 @@ def test_an_existing_object_is_not_taken_over(provider, server):
         provider.create(urn=URN, inputs=inputs(a="1"))
 
 
-def test_a_conflict_names_field_owner_and_ways_out(provider, server):
+def test_conflict_names_field_owner_and_remedies(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     causes = [{"field": ".spec.replicas", "message": 'conflict with "hpa" with subresource "scale"'}]
     server.answers = [
         status(409, "Conflict", "Apply failed with 1 conflict", causes=causes),
-        Answer(200, live(old, ours())),
+        Answer(200, live(old, own_managed_fields())),
     ]
     with pytest.raises(PartialFailure) as caught:
-        update(provider, old, new, outputs(old, ours()))
+        update(provider, old, new, outputs(old, own_managed_fields()))
 
     (reason,) = caught.value.reasons
     for part in (".spec.replicas", '"hpa"', "pulumi.com/patchForce", "ignore_changes=['spec.replicas']"):

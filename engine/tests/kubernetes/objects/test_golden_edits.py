@@ -22,7 +22,7 @@ def offline(monkeypatch, tmp_path):
     return provider
 
 
-def checked_and_compared(
+def check_and_diff(
     provider: KubernetesProvider, golden, part: str, edit: str | None
 ) -> tuple[CheckResult, DiffResult]:
     resource = golden.resources[part]
@@ -41,8 +41,8 @@ def checked_and_compared(
 
 
 @pytest.mark.parametrize("edit", sorted(PROGRAM["edits"]))
-def test_an_edit_is_judged_as_pulumi_judges_it(edit, offline, golden):
-    check, diff = checked_and_compared(offline, golden, *edit.split("/"))
+def test_edit_diff_matches_pulumi(edit, offline, golden):
+    check, diff = check_and_diff(offline, golden, *edit.split("/"))
     expected = PROGRAM["edits"][edit]["expected"]
 
     assert check.failures == ()
@@ -56,7 +56,7 @@ def test_an_edit_is_judged_as_pulumi_judges_it(edit, offline, golden):
 
 @pytest.mark.parametrize("part", sorted(PROGRAM["parts"]))
 def test_the_unchanged_program_changes_nothing(part, offline, golden):
-    _, diff = checked_and_compared(offline, golden, part, None)
+    _, diff = check_and_diff(offline, golden, part, None)
 
     assert (diff.changes, diff.replaces, dict(diff.detailed)) == (False, (), {})
 
@@ -70,20 +70,20 @@ def test_the_unchanged_program_changes_nothing(part, offline, golden):
     ],
 )
 def test_checked_inputs_are_those_in_pulumis_state(part, offline, golden):
-    """The five left out hold quantities and zeros in words that Pulumi rewrites; diff allows for that."""
-    check, _ = checked_and_compared(offline, golden, part, None)
+    """The five omitted parts have quantities and zeros that Pulumi rewrites. The diff allows for that."""
+    check, _ = check_and_diff(offline, golden, part, None)
 
     assert check.inputs == golden.resources[part]["inputs"]
 
 
-def test_the_data_of_secrets_is_secret_as_a_whole(offline, golden):
-    check, _ = checked_and_compared(offline, golden, "secret", None)
+def test_secret_data_is_entirely_secret(offline, golden):
+    check, _ = check_and_diff(offline, golden, "secret", None)
 
     assert check.inputs["data"] == Secret({"password": "aHVudGVyMg=="})
     assert "stringData" not in check.inputs
 
 
-def test_replaced_objects_get_a_fresh_made_up_name(offline, golden):
+def test_replacement_gets_new_generated_name(offline, golden):
     resource = golden.resources["configmap-autonamed"]
     names = {
         offline.check(

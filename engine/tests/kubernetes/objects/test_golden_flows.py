@@ -1,4 +1,4 @@
-"""Refresh and recovery go on from Pulumi's own states as Pulumi does."""
+"""Refresh and recovery from Pulumi's states match Pulumi."""
 
 import pytest
 
@@ -8,11 +8,11 @@ from engine.values.model import unwrap
 from tests.tinyserver import Answer, status
 
 
-def words(diff):
+def detailed_diff(diff):
     return {path: item.kind.value + " input" * item.input_diff for path, item in diff.detailed.items()}
 
 
-def compared(provider, resource, news):
+def check_and_diff(provider, resource, news):
     urn = resource["urn"]
     check = provider.check(urn=urn, olds=resource["inputs"], news=news, random_seed=b"\0" * 32)
     return provider.diff(
@@ -27,15 +27,17 @@ def compared(provider, resource, news):
 def test_diffs_after_a_refresh_are_the_drift(provider, golden):
     """The label was changed and another one added by hand; the role was deleted and is not in the state."""
     state = golden.state("refreshed")
-    diffs = {part: compared(provider, resource, golden.inputs(part)) for part, resource in state.items()}
+    diffs = {
+        part: check_and_diff(provider, resource, golden.inputs(part)) for part, resource in state.items()
+    }
 
     assert "role" not in state
-    assert {part: words(diff) for part, diff in diffs.items() if diff.changes} == {
+    assert {part: detailed_diff(diff) for part, diff in diffs.items() if diff.changes} == {
         "configmap": {"metadata.labels.parser-id": "update"}
     }
 
 
-def test_a_refresh_finds_the_inputs_that_pulumis_refresh_finds(provider, server, golden):
+def test_refreshed_inputs_match_pulumi(provider, server, golden):
     """Every object is served as Pulumi's refresh saw it; quantities may be spelt in their own ways."""
     refreshed = golden.state("refreshed")
     for part, resource in golden.resources.items():
@@ -48,21 +50,21 @@ def test_a_refresh_finds_the_inputs_that_pulumis_refresh_finds(provider, server,
         server.handler = lambda request, known=known, kind=kind, group_version=group_version: (
             Answer(200, {"resources": [kind]}) if request.path == f"/apis/{group_version}" else known
         )
-        found = provider.read(
+        result = provider.read(
             urn=resource["urn"], id=resource["id"], inputs=resource["inputs"], outputs=resource["outputs"]
         )
 
-        assert found.id == (after["id"] if after else None), part
+        assert result.id == (after["id"] if after else None), part
         if after:
-            assert equal(normalize(unwrap(found.inputs)), normalize(unwrap(after["inputs"]))), part
-            assert found.outputs["__fieldManager"] == after["outputs"]["__fieldManager"], part
-            assert unwrap(found.outputs["metadata"]) == unwrap(after["outputs"]["metadata"]), part
+            assert equal(normalize(unwrap(result.inputs)), normalize(unwrap(after["inputs"]))), part
+            assert result.outputs["__fieldManager"] == after["outputs"]["__fieldManager"], part
+            assert unwrap(result.outputs["metadata"]) == unwrap(after["outputs"]["metadata"]), part
 
 
-def test_deployments_that_did_not_get_ready_are_updated_by_the_unchanged_program(provider, golden):
+def test_unready_deployment_is_updated(provider, golden):
     resource = golden.state("not-ready")["deployment"]
 
-    assert words(compared(provider, resource, golden.inputs("deployment"))) == {
+    assert detailed_diff(check_and_diff(provider, resource, golden.inputs("deployment"))) == {
         'metadata.annotations["pulumi.com/skipAwait"]': "add",
         'metadata.annotations["pulumi.com/timeoutSeconds"]': "delete input",
         "spec.template.spec.containers[0].image": "update",
@@ -74,9 +76,9 @@ def test_refreshed_secrets_stay_secret(provider, server, golden, part):
     resource = golden.resources[part]
     live = {key: unwrap(value) for key, value in resource["outputs"].items() if not key.startswith("__")}
     server.handler = lambda request: Answer(200, live)
-    found = provider.read(
+    result = provider.read(
         urn=resource["urn"], id=resource["id"], inputs=resource["inputs"], outputs=resource["outputs"]
     )
 
-    assert found.inputs == resource["inputs"]
-    assert found.outputs == resource["outputs"]
+    assert result.inputs == resource["inputs"]
+    assert result.outputs == resource["outputs"]

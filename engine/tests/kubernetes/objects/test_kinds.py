@@ -1,9 +1,9 @@
-"""Kinds of objects: where they are on the server, and what tokens mean them."""
+"""API paths and type tokens of kinds."""
 
 from engine.kubernetes.objects.kinds import builtin_kind, custom_kind, parse_token
 
 
-def test_built_in_kinds_are_known_without_a_request():
+def test_builtin_kinds_need_no_discovery():
     deployment, node = builtin_kind("apps/v1", "Deployment"), builtin_kind("v1", "Node")
 
     assert deployment.path("shop", "web") == "/apis/apps/v1/namespaces/shop/deployments/web"
@@ -11,7 +11,7 @@ def test_built_in_kinds_are_known_without_a_request():
     assert builtin_kind("example.com/v1", "Zone") is None
 
 
-def test_a_definition_says_where_its_objects_are():
+def test_crd_determines_api_path():
     names = {"kind": "Zone", "plural": "zones"}
     kind = custom_kind({"group": "example.com", "names": names, "scope": "Cluster"}, "v1")
 

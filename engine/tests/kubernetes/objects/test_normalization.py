@@ -15,7 +15,7 @@ def test_normal_forms_are_stable(value):
 
 
 @given(st.integers(-(10**9), 10**9))
-def test_quantities_do_not_depend_on_their_wording(amount):
+def test_quantities_ignore_notation(amount):
     assert quantity(f"{amount}m") * 1000 == amount
     assert quantity(f"{amount}Ki") == quantity(amount) * 1024 == quantity(str(amount * 1024))
 
@@ -38,7 +38,7 @@ def test_integral_numbers_are_ints_at_any_depth(value):
     assert types(floats_to_ints(floats(value))) == types(value)
 
 
-def test_a_zero_number_named_value_is_written():
+def test_zero_value_field_is_preserved():
     old, new = (
         kind("scheduling.k8s.io/v1", "PriorityClass", value=0),
         kind("scheduling.k8s.io/v1", "PriorityClass", value=1),
@@ -47,14 +47,14 @@ def test_a_zero_number_named_value_is_written():
     assert details(verdict(old, new)) == {"value": "update"}
 
 
-def test_a_list_that_the_server_keeps_as_null_is_no_change():
+def test_null_list_equals_empty_list():
     """Pulumi's provider updates such a CSINode each time."""
     document = kind("storage.k8s.io/v1", "CSINode", spec={"drivers": []})
 
     assert not verdict(document, document, live={**document, "spec": {"drivers": None}}).changes
 
 
-def test_the_capacity_of_a_storage_is_compared_by_value():
+def test_storage_capacity_compares_by_value():
     old, new = (kind("storage.k8s.io/v1", "CSIStorageCapacity", capacity=text) for text in ("1Gi", "1024Mi"))
 
     assert not verdict(old, new).changes

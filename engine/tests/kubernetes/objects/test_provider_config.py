@@ -1,4 +1,4 @@
-"""The provider's own configuration: what is refused, and what of a change replaces all resources."""
+"""Provider configuration: validation, and changes that replace all resources."""
 
 import json
 
@@ -100,7 +100,7 @@ def test_only_another_cluster_replaces_everything(provider, old, new, replaces):
         pytest.param({"kubeconfig": 3}, "must be a string", id="type"),
     ],
 )
-def test_unsupported_settings_are_refused_with_the_remedy(provider, inputs, words):
+def test_rejects_unsupported_settings(provider, inputs, words):
     (failure,) = provider.check_config(EXPLICIT, {}, inputs).failures
 
     assert words in failure.reason
@@ -113,7 +113,7 @@ def test_ordinary_configuration_passes_unchanged(provider):
     assert (result.inputs, result.failures) == (inputs, ())
 
 
-def test_a_flag_that_is_no_boolean_is_named(provider):
+def test_rejects_non_boolean_flag(provider):
     with pytest.raises(ProviderError, match=r"kubernetes:enablePatchForce is 'maybe'"):
         provider.configure({"enablePatchForce": "maybe"})
 
@@ -127,7 +127,7 @@ def test_strict_mode_prohibits_default_providers(provider):
     assert provider.check_config(EXPLICIT, {}, inputs).failures == ()
 
 
-def test_switches_come_from_the_environment_where_the_configuration_says_nothing(monkeypatch):
+def test_flags_fall_back_to_environment(monkeypatch):
     monkeypatch.setenv("PULUMI_K8S_ENABLE_PATCH_FORCE", "true")
     monkeypatch.setenv("PULUMI_K8S_ENABLE_CONFIGMAP_MUTABLE", "true")
 
@@ -137,16 +137,16 @@ def test_switches_come_from_the_environment_where_the_configuration_says_nothing
 
 
 @pytest.mark.parametrize("value", ["[]", "{", '{"timeout": "soon"}'])
-def test_client_settings_that_are_no_object_are_named(provider, value):
+def test_rejects_malformed_client_settings(provider, value):
     with pytest.raises(ProviderError, match="kubernetes:kubeClientSettings"):
         provider.configure({"kubeClientSettings": value})
 
 
-def test_a_timeout_of_requests_is_taken_from_the_client_settings():
+def test_timeout_comes_from_client_settings():
     assert settings_of({"kubeClientSettings": '{"burst": 5, "timeout": 3}'}).source.timeout_seconds == 3.0
 
 
-def test_kinds_that_nobody_knows_are_refused_where_the_configuration_says_so(server):
+def test_can_reject_unknown_kinds(server):
     strict = KubernetesProviders()()
     strict.configure({"kubeconfig": server.kubeconfig(), "rejectUnknownResources": "true"})
     urn = "urn:pulumi:dev::project::kubernetes:example.com/v1:Zone::zone"
@@ -160,7 +160,7 @@ def test_kinds_that_nobody_knows_are_refused_where_the_configuration_says_so(ser
 @pytest.mark.parametrize(
     "config", [{"renderYamlToDirectory": "a"}, {"kubeconfig": "/none", "skipUpdateUnreachable": "true"}]
 )
-def test_without_a_cluster_nothing_is_being_deleted(config, tmp_path, monkeypatch):
+def test_nothing_is_terminating_without_cluster(config, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     providers = KubernetesProviders()
     provider = providers()

@@ -5,22 +5,24 @@ from hypothesis import given
 from engine.kubernetes.objects.diff import equal, prune
 from engine.kubernetes.objects.recorded_state import preview_outputs
 from engine.tests.kubernetes.objects.documents import KINDS, OBJECTS, document
-from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, ours, outputs
+from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
 from tests.tinyserver import Answer
 
 
 @given(KINDS, OBJECTS, OBJECTS)
-def test_a_previewed_update_holds_the_new_inputs(kind, old, new):
+def test_preview_outputs_contain_new_inputs(kind, old, new):
     before, after = document(kind, old), document(kind, new)
     preview = preview_outputs(before, before, after)
 
     assert equal(prune(preview, after), after)
 
 
-def test_a_refresh_reads_what_was_set_as_it_is_now(provider, server):
+def test_refresh_reads_live_values_of_inputs(provider, server):
     old = inputs(a="1")
-    server.answers = [Answer(200, live(inputs(a="drifted", extra="x"), ours(), version="9"))]
-    result = provider.read(urn=URN, id="default/settings", inputs=old, outputs=outputs(old, ours()))
+    server.answers = [Answer(200, live(inputs(a="drifted", extra="x"), own_managed_fields(), version="9"))]
+    result = provider.read(
+        urn=URN, id="default/settings", inputs=old, outputs=outputs(old, own_managed_fields())
+    )
 
     assert result.inputs["data"] == {"a": "drifted"}
     assert result.outputs["__inputs"] == result.inputs
@@ -32,9 +34,9 @@ def test_a_refresh_reads_what_was_set_as_it_is_now(provider, server):
     assert {path: item.kind.value for path, item in diff.detailed.items()} == {"data.a": "update-replace"}
 
 
-def test_an_import_takes_what_people_can_set(provider, server):
-    found = live(inputs(a="1"), ENTRY, creationTimestamp="then", labels={"x": "y"})
-    server.answers = [Answer(200, {**found, "status": {}})]
+def test_import_keeps_user_settable_fields(provider, server):
+    live_object = live(inputs(a="1"), ENTRY, creationTimestamp="then", labels={"x": "y"})
+    server.answers = [Answer(200, {**live_object, "status": {}})]
     result = provider.read(urn=URN, id="default/settings", inputs={}, outputs={})
 
     assert result.inputs == {

@@ -5,14 +5,14 @@ import pytest
 from engine.tests.kubernetes.objects.documents import kind, verdict
 
 
-def test_mutable_config_maps_are_updated_in_place_if_the_provider_says_so():
+def test_mutable_config_maps_update_in_place():
     old, new = kind("v1", "ConfigMap", data={"a": "1"}), kind("v1", "ConfigMap", data={"a": "2"})
 
     assert verdict(old, new).replaces == ("data.a",)
     assert verdict(old, new, mutable_data=True).replaces == ()
 
 
-def test_a_job_is_replaced_on_request_even_without_a_difference():
+def test_forced_job_replacement_needs_no_diff():
     job = kind("batch/v1", "Job", spec={})
     diff = verdict(job, job, force_replace=True)
 
@@ -38,7 +38,7 @@ def test_a_job_is_replaced_on_request_even_without_a_difference():
         pytest.param("example.com/v1", "Deployment", "selector", False, id="another group"),
     ],
 )
-def test_fields_that_cannot_change_in_place_replace_the_object(api_version, name, path, replaced):
+def test_immutable_fields_force_replacement(api_version, name, path, replaced):
     diff = verdict(kind(api_version, name, spec={path: "a"}), kind(api_version, name, spec={path: "b"}))
 
     assert bool(diff.replaces) is replaced

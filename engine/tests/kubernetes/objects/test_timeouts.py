@@ -1,4 +1,4 @@
-"""How long a resource may take."""
+"""Resource timeouts."""
 
 import pytest
 
@@ -10,12 +10,12 @@ def annotated(text):
     return {"metadata": {"annotations": {"pulumi.com/timeoutSeconds": text}}}
 
 
-def test_the_option_of_the_resource_wins_over_the_annotation():
+def test_resource_option_overrides_annotation():
     assert timeout_seconds(annotated("90"), 5.0) == 5
     assert timeout_seconds(annotated("90"), None) == 90
     assert timeout_seconds({}, None) == 600
 
 
-def test_a_timeout_that_is_no_number_is_refused():
+def test_rejects_non_numeric_timeout():
     with pytest.raises(ProviderError, match="timeoutSeconds is '1m'"):
         timeout_seconds(annotated("1m"), None)

@@ -1,4 +1,4 @@
-"""What this provider does not serve."""
+"""Kinds that the provider does not support."""
 
 import pytest
 
@@ -25,20 +25,20 @@ def check(provider: KubernetesProvider, token: str, news, olds=None):
         pytest.param("kubernetes:example.com/v1:ZoneList", {"items": []}, id="list of a custom kind"),
     ],
 )
-def test_kinds_that_are_not_served_are_refused_by_name(provider, token, news):
+def test_rejects_unsupported_kinds(provider, token, news):
     result = check(provider, token, news)
 
     assert len(result.failures) == 1
     assert token in result.failures[0].reason
 
 
-def test_groups_that_only_begin_like_a_component_are_served(provider):
+def test_accepts_group_with_component_prefix(provider):
     news = {"apiVersion": "yaml.example.com/v1", "kind": "Thing", "metadata": {"name": "a"}}
 
     assert check(provider, "kubernetes:yaml.example.com/v1:Thing", news).failures == ()
 
 
-def test_kinds_that_only_look_like_lists_or_patches_are_served(provider):
+def test_accepts_kind_with_list_suffix(provider):
     news = {"apiVersion": "example.com/v1", "kind": "AccessList", "metadata": {"name": "a"}}
 
     assert check(provider, "kubernetes:example.com/v1:AccessList", news).failures == ()

@@ -1,4 +1,4 @@
-"""Updates: ownership handed over once, then one request; conflicts, guards, ignored fields."""
+"""Updates with server-side apply: ownership transfer, conflicts, UID checks and ignored fields."""
 
 import json
 import threading
@@ -7,13 +7,13 @@ import pytest
 
 from engine.kubernetes import KubernetesProviders
 from engine.provider import OutcomeUnknown, ProviderError
-from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, ours, outputs, update
+from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields, update
 from tests.tinyserver import Answer, status
 
 
-def test_the_first_update_hands_ownership_over_and_applies(provider, server):
+def test_first_update_transfers_ownership(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
-    server.answers = [Answer(200, live(old)), Answer(200, live(new, ours(), version="3"))]
+    server.answers = [Answer(200, live(old)), Answer(200, live(new, own_managed_fields(), version="3"))]
     result = update(provider, old, new, outputs(old, ENTRY))
 
     handover, applied = server.requests
@@ -28,20 +28,20 @@ def test_the_first_update_hands_ownership_over_and_applies(provider, server):
 
 def test_later_updates_are_one_request(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
-    server.answers = [Answer(200, live(new, ours()))]
-    update(provider, old, new, outputs(old, ours()))
+    server.answers = [Answer(200, live(new, own_managed_fields()))]
+    update(provider, old, new, outputs(old, own_managed_fields()))
 
     assert [request.method for request in server.requests] == ["PATCH"]
 
 
-def test_ownership_recorded_too_long_ago_is_looked_at_afresh(provider, server):
+def test_stale_managed_fields_are_reread(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     other = {"manager": "controller", "operation": "Update", "fieldsV1": {"f:status": {}}}
     server.answers = [
         status(422, "Invalid", "the test failed"),
         Answer(200, live(old, other, ENTRY, version="7")),
         Answer(200, live(old)),
-        Answer(200, live(new, ours())),
+        Answer(200, live(new, own_managed_fields())),
     ]
     update(provider, old, new, outputs(old, ENTRY))
 
@@ -54,7 +54,7 @@ def test_ownership_recorded_too_long_ago_is_looked_at_afresh(provider, server):
     ]
 
 
-def test_fields_edited_by_kubectl_are_taken_back(provider, server):
+def test_reclaims_fields_edited_by_kubectl(provider, server):
     """As Pulumi's provider does: a person's edit is not another controller."""
     old, new = inputs(a="1"), inputs(a="2")
     edited = {"manager": "kubectl", "operation": "Update", "fieldsV1": {"f:data": {"f:a": {}}}}
@@ -63,11 +63,11 @@ def test_fields_edited_by_kubectl_are_taken_back(provider, server):
     )
     server.answers = [
         conflict,
-        Answer(200, live(old, ours(), edited)),
+        Answer(200, live(old, own_managed_fields(), edited)),
         Answer(200, live(old)),
-        Answer(200, live(new, ours())),
+        Answer(200, live(new, own_managed_fields())),
     ]
-    update(provider, old, new, outputs(old, ours()))
+    update(provider, old, new, outputs(old, own_managed_fields()))
 
     assert [request.method for request in server.requests] == ["PATCH", "GET", "PATCH", "PATCH"]
 
@@ -81,16 +81,16 @@ def test_fields_edited_by_kubectl_are_taken_back(provider, server):
         ),
     ],
 )
-def test_an_update_never_makes_or_changes_another_object(provider, server, answer):
+def test_update_fails_on_uid_mismatch(provider, server, answer):
     old, new = inputs(a="1"), inputs(a="2")
     server.answers = [answer]
 
     with pytest.raises(ProviderError, match="Refresh the stack"):
-        update(provider, old, new, outputs(old, ours()))
+        update(provider, old, new, outputs(old, own_managed_fields()))
     assert len(server.requests) == 1
 
 
-def test_definitions_of_kinds_are_replaced_whole(provider, server):
+def test_crds_are_updated_with_put(provider, server):
     """Their lists have no merge keys."""
     urn = "urn:pulumi:dev::project::kubernetes:apiextensions.k8s.io/v1:CustomResourceDefinition::crd"
     schema = {"openAPIV3Schema": {"x-kubernetes-preserve-unknown-fields": True}}
@@ -120,8 +120,8 @@ def test_definitions_of_kinds_are_replaced_whole(provider, server):
 def test_the_annotation_forces_the_apply(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     new["metadata"] = {**new["metadata"], "annotations": {"pulumi.com/patchForce": "true"}}
-    server.answers = [Answer(200, live(new, ours()))]
-    update(provider, old, new, outputs(old, ours()))
+    server.answers = [Answer(200, live(new, own_managed_fields()))]
+    update(provider, old, new, outputs(old, own_managed_fields()))
 
     assert server.requests[0].query["force"] == "true"
 
@@ -129,8 +129,8 @@ def test_the_annotation_forces_the_apply(provider, server):
 def test_a_new_manager_inherits_from_the_old_one(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     new["metadata"] = {**new["metadata"], "annotations": {"pulumi.com/patchFieldManager": "team"}}
-    server.answers = [Answer(200, live(old)), Answer(200, live(new, ours("team")))]
-    result = update(provider, old, new, outputs(old, ours()))
+    server.answers = [Answer(200, live(old)), Answer(200, live(new, own_managed_fields("team")))]
+    result = update(provider, old, new, outputs(old, own_managed_fields()))
 
     handover, applied = server.requests
     assert {"op": "replace", "path": "/metadata/managedFields/0/manager", "value": "team"} in handover.body
@@ -138,10 +138,10 @@ def test_a_new_manager_inherits_from_the_old_one(provider, server):
     assert result["__fieldManager"] == "team"
 
 
-def test_ignored_fields_are_left_to_their_owner(provider, server):
+def test_ignored_fields_stay_with_their_owner(provider, server):
     old, new = inputs(a="1", b="1"), inputs(a="1", b="2")
     theirs = {"manager": "controller", "operation": "Update", "fieldsV1": {"f:data": {"f:a": {}}}}
-    rest = {**ours(), "fieldsV1": {"f:data": {"f:b": {}}}}
+    rest = {**own_managed_fields(), "fieldsV1": {"f:data": {"f:b": {}}}}
     server.answers = [
         Answer(200, live(inputs(a="theirs", b="1"), rest, theirs)),
         Answer(200, live(new, rest)),
@@ -162,50 +162,53 @@ def test_ignored_fields_may_have_any_name(provider, server, path, key):
     old, new = inputs(a="1"), inputs(a="2")
     for document, value in ((old, "1"), (new, "2")):
         document["metadata"]["annotations"] = {key: value}
-    found = live(inputs(a="1"), ours(), annotations={key: "live"})
-    server.answers = [Answer(200, found), Answer(200, live(new, ours()))]
-    update(provider, old, new, outputs(old, ours()), ignore_changes=(path,))
+    live_object = live(inputs(a="1"), own_managed_fields(), annotations={key: "live"})
+    server.answers = [Answer(200, live_object), Answer(200, live(new, own_managed_fields()))]
+    update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=(path,))
 
     assert server.requests[1].body["metadata"]["annotations"] == {key: "live"}
 
 
-def test_an_ignored_item_of_a_list_keeps_its_live_value(provider, server):
+def test_ignored_list_item_keeps_live_value(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     for document, value in ((old, "1"), (new, "2")):
         document["metadata"]["finalizers"] = [value, "same"]
-    found = live(inputs(a="1"), ours(), finalizers=["live", "same"])
-    server.answers = [Answer(200, found), Answer(200, live(new, ours()))]
-    update(provider, old, new, outputs(old, ours()), ignore_changes=("metadata.finalizers[0]",))
+    live_object = live(inputs(a="1"), own_managed_fields(), finalizers=["live", "same"])
+    server.answers = [Answer(200, live_object), Answer(200, live(new, own_managed_fields()))]
+    update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=("metadata.finalizers[0]",))
 
     assert server.requests[1].body["metadata"]["finalizers"] == ["live", "same"]
 
 
-def test_ignored_fields_that_are_only_ours_keep_their_live_value(provider, server):
+def test_ignored_owned_field_keeps_live_value(provider, server):
     old, new = inputs(a="1", b="1"), inputs(a="1", b="2")
-    server.answers = [Answer(200, live(inputs(a="live", b="1"), ours())), Answer(200, live(new, ours()))]
-    update(provider, old, new, outputs(old, ours()), ignore_changes=("data.a",))
+    server.answers = [
+        Answer(200, live(inputs(a="live", b="1"), own_managed_fields())),
+        Answer(200, live(new, own_managed_fields())),
+    ]
+    update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=("data.a",))
 
     assert server.requests[1].body["data"] == {"a": "live", "b": "2"}
 
 
-def test_metadata_that_is_ignored_as_a_whole_is_sent_without_what_the_server_writes(provider, server):
+def test_ignored_metadata_omits_server_fields(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     new["metadata"]["labels"] = {"app": "new"}
-    found = live(inputs(a="1"), ours(), labels={"app": "live"})
-    server.answers = [Answer(200, found), Answer(200, live(new, ours()))]
-    update(provider, old, new, outputs(old, ours()), ignore_changes=("metadata",))
+    live_object = live(inputs(a="1"), own_managed_fields(), labels={"app": "live"})
+    server.answers = [Answer(200, live_object), Answer(200, live(new, own_managed_fields()))]
+    update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=("metadata",))
 
     assert server.requests[1].body["metadata"]["labels"] == {"app": "live"}
     assert not {"managedFields", "resourceVersion"} & server.requests[1].body["metadata"].keys()
 
 
-def test_an_update_without_an_answer_may_have_taken_effect(provider, server):
-    """So it stays on record as pending, and the object is looked at before the next update."""
-    over = threading.Event()
+def test_update_timeout_has_unknown_outcome(provider, server):
+    """The operation stays pending, and the object is read before the next update."""
+    finished = threading.Event()
 
     def hang(request):
-        over.wait(20)
-        return Answer(200, live(inputs(a="2"), ours()))
+        finished.wait(20)
+        return Answer(200, live(inputs(a="2"), own_managed_fields()))
 
     server.handler = hang
     provider.configure(
@@ -214,11 +217,11 @@ def test_an_update_without_an_answer_may_have_taken_effect(provider, server):
     old = inputs(a="1")
 
     with pytest.raises(OutcomeUnknown, match="cannot update ConfigMap default/settings: no response"):
-        update(provider, old, inputs(a="2"), outputs(old, ours()))
-    over.set()
+        update(provider, old, inputs(a="2"), outputs(old, own_managed_fields()))
+    finished.set()
 
 
-def test_skipping_updates_of_unreachable_clusters_leaves_resources_as_recorded():
+def test_skip_update_unreachable_keeps_state():
     config = {
         "current-context": "x",
         "clusters": [{"name": "x", "cluster": {"server": "http://127.0.0.1:1"}}],

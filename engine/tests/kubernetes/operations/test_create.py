@@ -1,4 +1,4 @@
-"""Creates and previews, kinds and clusters that are missing."""
+"""Object creation, retries and recovery of interrupted creates."""
 
 import queue
 
@@ -12,7 +12,7 @@ from engine.values.model import UNKNOWN, Secret
 from tests.tinyserver import Answer, status
 
 
-def test_a_create_is_one_post_under_the_common_manager(provider, server):
+def test_create_sends_one_post(provider, server):
     document = inputs(a="1")
     server.answers = [Answer(201, live(document, ENTRY))]
     result = provider.create(urn=URN, inputs=document)
@@ -37,7 +37,7 @@ def test_secrets_are_sent_plain_and_recorded_secret(provider, server):
     assert result.outputs["__inputs"] == document
 
 
-def test_a_create_that_met_a_quota_being_counted_is_sent_again(provider, server):
+def test_create_retries_on_quota_conflict(provider, server):
     text = 'Operation cannot be fulfilled on resourcequotas "quota": the object has been modified'
     busy = status(409, "Conflict", text, kind="resourcequotas", name="quota")
     server.answers = [busy, busy, Answer(201, live(inputs(a="1"), ENTRY))]
@@ -61,15 +61,15 @@ def test_previews_send_nothing(provider, server):
     assert "resourceVersion" not in updated["metadata"]
 
 
-def test_a_predecessor_that_is_still_being_deleted_is_waited_for(provider, server):
+def test_create_waits_for_terminating_predecessor(provider, server):
     exists = status(409, "AlreadyExists", "object is being deleted")
-    leaving = live(inputs(a="0"), version="5", deletionTimestamp="now", finalizers=["x"])
+    terminating = live(inputs(a="0"), version="5", deletionTimestamp="now", finalizers=["x"])
     end = queue.Queue()
-    end.put({"type": "DELETED", "object": leaving})
+    end.put({"type": "DELETED", "object": terminating})
     end.put(None)
     server.answers = [
         exists,
-        Answer(200, leaving),
+        Answer(200, terminating),
         Answer(stream=end),
         Answer(201, live(inputs(a="1"), uid="u2")),
     ]
@@ -78,7 +78,7 @@ def test_a_predecessor_that_is_still_being_deleted_is_waited_for(provider, serve
     assert [request.method for request in server.requests] == ["POST", "GET", "GET", "POST"]
 
 
-def test_upserting_takes_an_existing_object_over(server):
+def test_upsert_adopts_existing_object(server):
     providers = KubernetesProviders()
     provider = providers()
     provider.configure({"kubeconfig": server.kubeconfig(), "upsertExistingObjects": "true"})
@@ -99,7 +99,7 @@ def test_a_create_waits_for_its_namespace(provider, server, monkeypatch):
     assert len(server.requests) == 3
 
 
-def test_creates_that_are_cancelled_wait_for_no_namespace(provider, server):
+def test_cancel_stops_waiting_for_namespace(provider, server):
     def missing(request):
         provider.cancel()
         return status(404, "NotFound", 'namespaces "default" not found')
@@ -111,7 +111,7 @@ def test_creates_that_are_cancelled_wait_for_no_namespace(provider, server):
     assert len(server.requests) == 1
 
 
-def test_a_namespace_that_never_comes_is_named(provider, server, monkeypatch):
+def test_reports_missing_namespace(provider, server, monkeypatch):
     monkeypatch.setattr("engine.kubernetes.operations.create.KIND_RETRY_DELAYS", (0.01,))
     server.handler = lambda request: status(404, "NotFound", 'namespaces "default" not found')
 
@@ -121,7 +121,7 @@ def test_a_namespace_that_never_comes_is_named(provider, server, monkeypatch):
         provider.create(urn=URN, inputs=inputs(a="1"))
 
 
-def test_a_create_that_the_server_broke_off_may_have_made_the_object(provider, server):
+def test_server_error_has_unknown_outcome(provider, server):
     server.answers = [status(500, "InternalError", "etcdserver: request timed out")]
     with pytest.raises(OutcomeUnknown, match="cannot create ConfigMap default/settings: etcdserver"):
         provider.create(urn=URN, inputs=inputs(a="1"))
@@ -130,12 +130,12 @@ def test_a_create_that_the_server_broke_off_may_have_made_the_object(provider, s
 MARKED = {**inputs(a="1"), CREATION_ID: "c1"}
 
 
-def marked(creation_id):
+def response_with_creation_id(creation_id):
     return Answer(200, live(inputs(a="1"), ENTRY, annotations={ANNOTATION: creation_id}))
 
 
-def test_the_creation_id_is_sent_but_not_recorded(provider, server):
-    server.answers = [marked("c1")]
+def test_creation_id_is_sent_but_not_recorded(provider, server):
+    server.answers = [response_with_creation_id("c1")]
 
     result = provider.create(urn=URN, inputs=MARKED)
 
@@ -145,34 +145,38 @@ def test_the_creation_id_is_sent_but_not_recorded(provider, server):
     assert "annotations" not in result.outputs["metadata"]
 
 
-def test_a_repeated_create_accepts_the_object_of_its_first_attempt(provider, server):
-    server.answers = [status(409, "AlreadyExists", "exists"), marked("c1")]
+def test_retried_create_accepts_own_object(provider, server):
+    server.answers = [status(409, "AlreadyExists", "exists"), response_with_creation_id("c1")]
 
     assert provider.create(urn=URN, inputs=MARKED).id == "default/settings"
 
 
-def test_the_object_of_an_interrupted_create_is_found_by_its_creation_id(provider, server):
-    server.answers = [marked("c1")]
-    found = provider.find_created(urn=URN, inputs=MARKED)
+def test_finds_interrupted_create_by_id(provider, server):
+    server.answers = [response_with_creation_id("c1")]
+    result = provider.find_created(urn=URN, inputs=MARKED)
 
     assert [(r.method, r.path) for r in server.requests] == [("GET", f"{PATH}/settings")]
-    assert found.id == "default/settings"
-    assert found.outputs["metadata"]["uid"] == "u1"
-    assert found.outputs["__inputs"] == inputs(a="1")
+    assert result.id == "default/settings"
+    assert result.outputs["metadata"]["uid"] == "u1"
+    assert result.outputs["__inputs"] == inputs(a="1")
 
 
 @pytest.mark.parametrize(
     "response",
-    [marked("c2"), Answer(200, live(inputs(a="1"), ENTRY)), status(404, "NotFound", "not found")],
+    [
+        response_with_creation_id("c2"),
+        Answer(200, live(inputs(a="1"), ENTRY)),
+        status(404, "NotFound", "not found"),
+    ],
     ids=["another id", "no id", "no object"],
 )
-def test_an_object_without_the_creation_id_is_not_found(provider, server, response):
+def test_ignores_object_without_matching_creation_id(provider, server, response):
     server.answers = [response]
 
     assert provider.find_created(urn=URN, inputs=MARKED) is None
 
 
-def test_a_create_without_an_id_is_identified_only_by_a_generated_name(provider, server):
+def test_lookup_without_id_requires_generated_name(provider, server):
     generated = inputs(a="1")
     generated["metadata"]["annotations"] = {"pulumi.com/autonamed": "true"}
     server.answers = [Answer(200, live(generated, ENTRY)), Answer(200, live(inputs(a="1"), ENTRY))]

@@ -1,4 +1,4 @@
-"""Deletes: which object is meant, dependents, waiting for the end."""
+"""Object deletion: preconditions, propagation and waiting."""
 
 import contextlib
 import json
@@ -14,7 +14,7 @@ from engine.tests.kubernetes.settings_map import PATH, delete, inputs, live, out
 from tests.tinyserver import Answer, status
 
 
-def test_a_delete_names_the_object_that_is_meant(provider, server):
+def test_delete_has_uid_precondition(provider, server):
     server.answers = [Answer(200, {"kind": "Status", "status": "Success"})]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
@@ -32,7 +32,7 @@ def test_a_delete_names_the_object_that_is_meant(provider, server):
         pytest.param("Service", "background", "Background", id="other kinds as the program says"),
     ],
 )
-def test_dependents_go_first_unless_there_can_be_none(provider, server, kind, annotation, policy):
+def test_propagation_policy_depends_on_kind(provider, server, kind, annotation, policy):
     document = {**inputs(), "kind": kind}
     if annotation:
         document["metadata"]["annotations"] = {"pulumi.com/deletionPropagationPolicy": annotation}
@@ -69,14 +69,14 @@ def test_delete_in_background_changes_only_the_default(server, annotation, polic
         ),
     ],
 )
-def test_an_object_that_is_gone_is_deleted(provider, server, answer):
+def test_deleting_missing_object_succeeds(provider, server, answer):
     server.answers = [answer]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert len(server.requests) == 1
 
 
-def test_a_delete_waits_for_the_end(provider, server):
+def test_delete_waits_until_object_is_gone(provider, server):
     lines = queue.Queue()
     lines.put({"type": "MODIFIED", "object": live(inputs(a="1"))})
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
@@ -89,11 +89,11 @@ def test_a_delete_waits_for_the_end(provider, server):
     assert server.requests[1].query["fieldSelector"] == "metadata.name=settings"
 
 
-def test_resources_are_deleted_while_another_one_waits(provider, server):
+def test_waiting_delete_releases_its_slot(provider, server):
     entered = []
 
     @contextlib.contextmanager
-    def room():
+    def release_slot():
         entered.append([request.method for request in server.requests])
         yield
 
@@ -102,20 +102,20 @@ def test_resources_are_deleted_while_another_one_waits(provider, server):
     lines.put(None)
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
     server.answers = [Answer(200, lingering), Answer(stream=lines)]
-    with using_slot_releaser(room):
+    with using_slot_releaser(release_slot):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert entered == [["DELETE"]]
 
 
-def collected(version):
+def awaiting_gc(version):
     """An object that waits for the garbage collector only."""
     finalizers = ["foregroundDeletion"]
     return Answer(200, live(inputs(a="1"), version=version, deletionTimestamp="now", finalizers=finalizers))
 
 
-def test_objects_that_the_garbage_collector_takes_soon_are_not_watched(provider, server):
-    server.answers = [collected("5"), collected("5"), status(404, "NotFound", "gone")]
+def test_quick_garbage_collection_needs_no_watch(provider, server):
+    server.answers = [awaiting_gc("5"), awaiting_gc("5"), status(404, "NotFound", "gone")]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert [request.method for request in server.requests] == ["DELETE", "GET", "GET"]
@@ -123,23 +123,23 @@ def test_objects_that_the_garbage_collector_takes_soon_are_not_watched(provider,
     assert server.connections == 1
 
 
-def test_objects_that_the_garbage_collector_leaves_are_watched_from_the_last_version_seen(provider, server):
-    looks = len(COLLECTOR_POLL_DELAYS)
+def test_slow_garbage_collection_is_watched(provider, server):
+    polls = len(COLLECTOR_POLL_DELAYS)
     lines = queue.Queue()
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)
-    server.answers = [collected("5"), *(collected("6") for _ in range(looks)), Answer(stream=lines)]
+    server.answers = [awaiting_gc("5"), *(awaiting_gc("6") for _ in range(polls)), Answer(stream=lines)]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
-    assert len(server.requests) == 1 + looks + 1
+    assert len(server.requests) == 1 + polls + 1
     assert server.requests[-1].query["resourceVersion"] == "6"
 
 
-def test_an_object_that_may_not_be_read_is_watched(provider, server):
+def test_watches_when_get_is_forbidden(provider, server):
     lines = queue.Queue()
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)
-    server.answers = [collected("5"), status(403, "Forbidden", "may not"), Answer(stream=lines)]
+    server.answers = [awaiting_gc("5"), status(403, "Forbidden", "may not"), Answer(stream=lines)]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert server.requests[-1].query["resourceVersion"] == "5"
@@ -155,8 +155,8 @@ def test_an_object_that_may_not_be_read_is_watched(provider, server):
         ),
     ],
 )
-def test_a_delete_that_answers_with_the_object_waits_no_longer_than_it_lives(provider, server, answers):
-    """Some kinds answer with what was deleted, and there is no event to come."""
+def test_delete_response_with_object_does_not_hang(provider, server, answers):
+    """Some kinds return the deleted object and send no watch event."""
     gone = status(404, "NotFound", "gone")
     server.answers = [gone if answer is None else Answer(200, answer) for answer in answers]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
@@ -164,7 +164,7 @@ def test_a_delete_that_answers_with_the_object_waits_no_longer_than_it_lives(pro
     assert [request.method for request in server.requests] == ["DELETE", "GET"][: len(answers)]
 
 
-def test_a_delete_that_may_not_be_watched_looks_again_and_again(provider, server, monkeypatch):
+def test_polls_when_watch_is_forbidden(provider, server, monkeypatch):
     monkeypatch.setattr("engine.kubernetes.operations.delete._POLL_SECONDS", 0.01)
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
     answers = iter([Answer(200, lingering), Answer(200, lingering), status(404, "NotFound", "gone")])
@@ -176,17 +176,17 @@ def test_a_delete_that_may_not_be_watched_looks_again_and_again(provider, server
     assert [request.method for request in server.requests] == ["DELETE", "GET", "GET", "GET", "GET"]
 
 
-def test_a_delete_that_hangs_names_the_finalizers(provider, server):
+def test_delete_timeout_names_finalizers(provider, server):
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
     server.handler = lambda request: (
-        Answer(stream=_ended()) if request.query.get("watch") else Answer(200, lingering)
+        Answer(stream=_closed_stream()) if request.query.get("watch") else Answer(200, lingering)
     )
 
     with pytest.raises(ProviderError, match=r"still exists after 1 s.*example\.com/guard"):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")), timeout=1)
 
 
-def test_an_unready_delete_policy_is_refused_before_anything_is_sent(provider, server):
+def test_rejects_invalid_policy_before_request(provider, server):
     document = inputs(a="1")
     document["metadata"]["annotations"] = {"pulumi.com/deletionPropagationPolicy": "sideways"}
 
@@ -195,7 +195,7 @@ def test_an_unready_delete_policy_is_refused_before_anything_is_sent(provider, s
     assert server.requests == []
 
 
-def test_the_deletion_of_an_object_whose_kind_is_gone_succeeds(provider, server):
+def test_delete_succeeds_when_kind_is_gone(provider, server):
     urn = "urn:pulumi:dev::project::kubernetes:example.com/v1:Zone::zone"
     zone = {"apiVersion": "example.com/v1", "kind": "Zone", "metadata": {"name": "z", "namespace": "n"}}
     provider.delete(urn=urn, id="n/z", old_inputs=zone, old_outputs=zone)
@@ -203,7 +203,7 @@ def test_the_deletion_of_an_object_whose_kind_is_gone_succeeds(provider, server)
     assert [request.method for request in server.requests] == ["GET"]
 
 
-def test_unreachable_clusters_fail_deletes_unless_told_otherwise(monkeypatch):
+def test_unreachable_cluster_fails_delete_by_default(monkeypatch):
     config = {
         "current-context": "x",
         "clusters": [{"name": "x", "cluster": {"server": "http://127.0.0.1:1"}}],
@@ -219,20 +219,20 @@ def test_unreachable_clusters_fail_deletes_unless_told_otherwise(monkeypatch):
     delete(lenient, inputs(a="1"), outputs(inputs(a="1")))
 
 
-def _ended():
+def _closed_stream():
     lines = queue.Queue()
     lines.put(None)
     return lines
 
 
-def test_a_canceled_delete_says_that_the_object_is_still_going(provider, server):
+def test_canceled_delete_reports_ongoing_deletion(provider, server):
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
 
-    def answer(request):
+    def respond(request):
         provider.cancel()
-        return Answer(stream=_ended()) if request.query.get("watch") else Answer(200, lingering)
+        return Answer(stream=_closed_stream()) if request.query.get("watch") else Answer(200, lingering)
 
-    server.handler = answer
+    server.handler = respond
 
     with pytest.raises(ProviderError, match=r"was canceled; the deletion continues"):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")))

@@ -9,7 +9,7 @@ from tests.tinyserver import Answer, status
 URN = "urn:pulumi:dev::project::kubernetes:core/v1:ConfigMapPatch::settings"
 
 
-def checked(provider, news):
+def check(provider, news):
     return provider.check(urn=URN, olds={}, news=news, random_seed=b"\0" * 32)
 
 
@@ -17,13 +17,13 @@ def delete(provider, document, recorded):
     provider.delete(urn=URN, id="default/settings", old_inputs=document, old_outputs=recorded)
 
 
-def test_a_patch_has_to_name_its_object(provider):
-    (failure,) = checked(provider, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {}}).failures
+def test_patch_requires_object_name(provider):
+    (failure,) = check(provider, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {}}).failures
 
     assert (failure.property, "must have the name" in failure.reason) == ("metadata.name", True)
 
 
-def test_a_patch_is_applied_under_a_manager_that_follows_from_its_urn(provider, server):
+def test_field_manager_is_derived_from_urn(provider, server):
     server.handler = lambda request: Answer(200, live(inputs(a="1")))
     first = provider.create(urn=URN, inputs=inputs(a="1"))
     second = provider.create(urn=URN, inputs=inputs(a="1"))
@@ -43,7 +43,7 @@ def test_another_patch_has_another_manager(provider, server):
     assert len(managers) == 2
 
 
-def test_the_preview_of_a_patch_asks_nothing(provider, server):
+def test_preview_sends_no_requests(provider, server):
     result = provider.create(urn=URN, inputs=inputs(a="1"), preview=True)
 
     assert (result.id, result.outputs, server.requests) == ("", inputs(a="1"), [])
@@ -57,7 +57,7 @@ def test_a_patch_in_conflict_names_the_owner(provider, server):
         provider.create(urn=URN, inputs=inputs(a="1"))
 
 
-def test_a_patch_without_a_clear_answer_is_sent_again_and_makes_nothing_to_find(provider, server):
+def test_interrupted_patch_is_not_adopted(provider, server):
     server.answers = [status(500, "InternalError", "who knows")]
 
     with pytest.raises(OutcomeUnknown):
@@ -66,7 +66,7 @@ def test_a_patch_without_a_clear_answer_is_sent_again_and_makes_nothing_to_find(
     assert len(server.requests) == 1
 
 
-def test_an_update_follows_the_name_and_not_the_uid(provider, server):
+def test_update_targets_name_not_uid(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     server.answers = [Answer(200, live(new, uid="u2"))]
     result = provider.update(
@@ -82,7 +82,7 @@ def test_an_update_follows_the_name_and_not_the_uid(provider, server):
     assert result["metadata"]["uid"] == "u2"
 
 
-def test_another_manager_takes_over_and_the_former_one_gives_up(provider, server):
+def test_new_manager_replaces_previous_one(provider, server):
     old, new = inputs(a="1"), inputs(a="1")
     new["metadata"] = {**new["metadata"], "annotations": {"pulumi.com/patchFieldManager": "team"}}
     server.handler = lambda request: Answer(200, live(new))
@@ -94,13 +94,13 @@ def test_another_manager_takes_over_and_the_former_one_gives_up(provider, server
         news=new,
     )
 
-    applied, given_up = server.requests
+    applied, released = server.requests
     assert applied.query["fieldManager"] == "team"
-    assert given_up.query == {"fieldManager": "m1"}
-    assert "data" not in given_up.body
+    assert released.query == {"fieldManager": "m1"}
+    assert "data" not in released.body
 
 
-def test_an_update_of_an_object_that_is_gone_is_told_apart(provider, server):
+def test_update_of_missing_object_raises_gone(provider, server):
     server.answers = [status(404, "NotFound", 'namespaces "default" not found')]
     with pytest.raises(ResourceGone):
         provider.update(
@@ -112,7 +112,7 @@ def test_an_update_of_an_object_that_is_gone_is_told_apart(provider, server):
         )
 
 
-def test_a_deletion_gives_the_fields_up_and_leaves_the_object(provider, server):
+def test_delete_releases_fields_and_keeps_object(provider, server):
     server.answers = [Answer(200, live(inputs()))]
     delete(provider, inputs(a="1"), outputs(inputs(a="1"), manager="m1"))
 
@@ -144,7 +144,7 @@ def test_a_deletion_whose_object_is_gone_succeeds(provider, server, answer):
     assert len(server.requests) == 1
 
 
-def test_a_required_field_is_named_with_the_way_out(provider, server):
+def test_required_field_error_has_hint(provider, server):
     cause = {"field": "spec.selector", "reason": "FieldValueRequired", "message": "Required value"}
     server.answers = [status(422, "Invalid", "required", causes=[cause])]
 
@@ -169,7 +169,7 @@ def test_only_another_object_replaces_a_patch(provider):
     assert verdict(other).replaces == ("metadata.name",)
 
 
-def test_a_patch_can_be_read_by_its_id_alone(provider, server):
+def test_reads_patch_by_id(provider, server):
     server.answers = [Answer(200, live(inputs(a="1")))]
     result = provider.read(urn=URN, id="default/settings", inputs={}, outputs={})
 

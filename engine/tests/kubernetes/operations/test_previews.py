@@ -1,10 +1,10 @@
-"""Previews by dry runs, for those who ask for them."""
+"""Optional previews with server-side dry runs."""
 
 import pytest
 
 from engine.kubernetes import KubernetesProviders
 from engine.provider import ProviderError
-from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, ours, outputs
+from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
 from engine.values.model import UNKNOWN
 from tests.tinyserver import Answer, status
 
@@ -31,9 +31,9 @@ def update(provider, news, recorded):
     )
 
 
-def test_a_create_is_tried_without_being_stored(asking, server):
-    found = live(inputs(a="1", defaulted="x"), ENTRY, creationTimestamp="now")
-    server.answers = [Answer(201, {**found, "status": {"phase": ""}})]
+def test_create_preview_uses_dry_run(asking, server):
+    live_object = live(inputs(a="1", defaulted="x"), ENTRY, creationTimestamp="now")
+    server.answers = [Answer(201, {**live_object, "status": {"phase": ""}})]
     result = asking.create(urn=URN, inputs=inputs(a="1"), preview=True)
 
     (request,) = server.requests
@@ -53,31 +53,31 @@ def test_a_create_is_tried_without_being_stored(asking, server):
         pytest.param(status(400, "BadRequest", WEBHOOK), id="past a webhook without dry runs"),
     ],
 )
-def test_a_create_that_the_server_cannot_try_is_previewed_here(asking, server, answer):
+def test_create_preview_falls_back_to_local(asking, server, answer):
     server.answers = [answer]
 
     assert asking.create(urn=URN, inputs=inputs(a="1"), preview=True).outputs == inputs(a="1")
 
 
-def test_previews_fail_with_the_refusal_of_the_server(asking, server):
+def test_preview_fails_on_server_validation(asking, server):
     server.answers = [status(422, "Invalid", "data.a: Invalid value")]
     with pytest.raises(ProviderError, match=r"cannot create .*Invalid value"):
         asking.create(urn=URN, inputs=inputs(a="1"), preview=True)
 
     server.answers = [status(422, "Invalid", "data.a: Invalid value")]
     with pytest.raises(ProviderError, match=r"cannot update .*Invalid value"):
-        update(asking, inputs(a="2"), outputs(inputs(a="1"), ours()))
+        update(asking, inputs(a="2"), outputs(inputs(a="1"), own_managed_fields()))
 
 
-def test_unknown_values_are_not_tried(asking, server):
+def test_unknown_values_skip_dry_run(asking, server):
     asking.create(urn=URN, inputs=inputs(a=UNKNOWN), preview=True)
 
     assert server.requests == []
 
 
-@pytest.mark.parametrize(("owner", "force"), [(ours(), None), (ENTRY, "true")])
-def test_an_update_is_tried_as_it_will_be_after_the_handover(asking, server, owner, force):
-    server.answers = [Answer(200, live(inputs(a="2"), ours(), version="9"))]
+@pytest.mark.parametrize(("owner", "force"), [(own_managed_fields(), None), (ENTRY, "true")])
+def test_update_dry_run_assumes_ownership(asking, server, owner, force):
+    server.answers = [Answer(200, live(inputs(a="2"), own_managed_fields(), version="9"))]
     result = update(asking, inputs(a="2"), outputs(inputs(a="1"), owner))
 
     (request,) = server.requests
@@ -89,20 +89,20 @@ def test_an_update_is_tried_as_it_will_be_after_the_handover(asking, server, own
     assert "resourceVersion" not in result["metadata"]
 
 
-def test_previews_without_the_right_to_write_are_made_by_the_provider(asking, server):
+def test_forbidden_dry_run_falls_back_to_local(asking, server):
     server.answers = [status(403, "Forbidden", "may not")]
 
-    assert update(asking, inputs(a="2"), outputs(inputs(a="1"), ours()))["data"] == {"a": "2"}
+    assert update(asking, inputs(a="2"), outputs(inputs(a="1"), own_managed_fields()))["data"] == {"a": "2"}
 
 
 def test_previews_send_no_requests_by_default(provider, server):
     provider.create(urn=URN, inputs=inputs(a="1"), preview=True)
-    update(provider, inputs(a="2"), outputs(inputs(a="1"), ours()))
+    update(provider, inputs(a="2"), outputs(inputs(a="1"), own_managed_fields()))
 
     assert server.requests == []
 
 
-def test_the_environment_can_ask_for_it(monkeypatch, server):
+def test_environment_enables_server_previews(monkeypatch, server):
     monkeypatch.setenv("PULUMI_K8S_SERVER_PREVIEWS", "true")
     provider = KubernetesProviders()()
     provider.configure({"kubeconfig": server.kubeconfig()})

@@ -7,7 +7,7 @@ from engine.tests.kubernetes.settings_map import PATH, URN, inputs, live, output
 from tests.tinyserver import Answer, status
 
 
-def test_a_refresh_of_what_is_gone_says_so(provider, server):
+def test_refresh_reports_missing_object(provider, server):
     server.answers = [status(404, "NotFound", "gone")]
 
     assert (
@@ -21,7 +21,7 @@ def refresh(provider, name):
 
 
 class Namespace:
-    """ConfigMaps of one namespace, served one by one and in pages; `gone` has the tokens that expired."""
+    """Serves the ConfigMaps of one namespace, singly and in pages. `listed` is the list status code."""
 
     def __init__(self, names, listed=200):
         self.objects = {
@@ -33,8 +33,8 @@ class Namespace:
     def __call__(self, request):
         name = request.path.removeprefix(PATH).lstrip("/")
         if name:
-            found = self.objects.get(name)
-            return Answer(200, found) if found else status(404, "NotFound", "gone")
+            config_map = self.objects.get(name)
+            return Answer(200, config_map) if config_map else status(404, "NotFound", "gone")
         if self.listed != 200:
             return status(self.listed, "Refused", "no")
         first, limit = int(request.query.get("continue", 0)), int(request.query["limit"])
@@ -50,7 +50,7 @@ def lists(server):
     return [request.query for request in server.requests if request.path == PATH]
 
 
-def test_objects_of_one_kind_are_read_by_one_list(provider, server):
+def test_many_objects_use_one_list(provider, server):
     names = [f"settings-{index}" for index in range(100)]
     server.handler = Namespace(names)
     results = [refresh(provider, name) for name in names]
@@ -61,7 +61,7 @@ def test_objects_of_one_kind_are_read_by_one_list(provider, server):
     assert len(server.requests) == 1 + SINGLE_READS
 
 
-def test_a_few_objects_are_read_one_by_one(provider, server):
+def test_few_objects_use_single_reads(provider, server):
     server.handler = Namespace([f"settings-{index}" for index in range(SINGLE_READS)])
     for name in server.handler.objects:
         refresh(provider, name)
@@ -69,7 +69,7 @@ def test_a_few_objects_are_read_one_by_one(provider, server):
     assert lists(server) == []
 
 
-def test_a_crowded_namespace_costs_no_more_than_a_page(provider, server):
+def test_crowded_namespace_costs_one_page(provider, server):
     server.handler = Namespace([f"settings-{index:05}" for index in range(2000)])
     ours = [f"settings-{index:05}" for index in range(1990, 2000)]
     assert all(refresh(provider, name).id for name in ours)
@@ -78,7 +78,7 @@ def test_a_crowded_namespace_costs_no_more_than_a_page(provider, server):
     assert len(server.requests) == 1 + len(ours)
 
 
-def test_pages_are_read_for_those_who_need_them(provider, server):
+def test_reads_more_pages_when_needed(provider, server):
     names = [f"settings-{index:05}" for index in range(700)]
     server.handler = Namespace(names)
     assert all(refresh(provider, name).id for name in names)
@@ -88,25 +88,25 @@ def test_pages_are_read_for_those_who_need_them(provider, server):
 
 
 @pytest.mark.parametrize("code", [403, 410])
-def test_objects_that_may_not_be_listed_are_read_one_by_one(provider, server, code):
+def test_failed_list_falls_back_to_single_reads(provider, server, code):
     server.handler = Namespace([f"settings-{index}" for index in range(20)], listed=code)
 
     assert all(refresh(provider, name).id for name in server.handler.objects)
     assert len(lists(server)) == 1
 
 
-def test_an_object_that_a_list_does_not_hold_is_looked_for(provider, server):
+def test_object_missing_from_list_is_fetched(provider, server):
     server.handler = Namespace([f"settings-{index}" for index in range(20)])
     for name in list(server.handler.objects)[:10]:
         refresh(provider, name)
-    made = live({**inputs(a="1"), "metadata": {"name": "late", "namespace": "default"}})
-    server.handler.objects["late"] = made
+    late = live({**inputs(a="1"), "metadata": {"name": "late", "namespace": "default"}})
+    server.handler.objects["late"] = late
 
     assert refresh(provider, "late").id == "default/late"
     assert refresh(provider, "never").id is None
 
 
-def test_objects_that_were_read_once_or_written_since_are_read_anew(provider, server):
+def test_list_cache_is_invalidated(provider, server):
     server.handler = Namespace([f"settings-{index}" for index in range(20)])
     names = list(server.handler.objects)
     for name in names[:10]:
@@ -128,24 +128,24 @@ def test_objects_that_were_read_once_or_written_since_are_read_anew(provider, se
 
 
 def job(**conditions):
-    found = [{"type": name, "status": value, "message": "why"} for name, value in conditions.items()]
+    entries = [{"type": name, "status": value, "message": "why"} for name, value in conditions.items()]
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": "build", "namespace": "default", "uid": "u", "resourceVersion": "1"},
         "spec": {"template": {}},
-        "status": {"startTime": "then", "conditions": found},
+        "status": {"startTime": "then", "conditions": entries},
     }
 
 
-def read_job(provider, found, **metadata):
+def read_job(provider, recorded, **metadata):
     document = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {**job()["metadata"], **metadata}}
     urn = "urn:pulumi:dev::project::kubernetes:batch/v1:Job::build"
-    outputs = {**document, "__inputs": document} if found is None else found
+    outputs = {**document, "__inputs": document} if recorded is None else recorded
     return provider.read(urn=urn, id="default/build", inputs=document if outputs else {}, outputs=outputs)
 
 
-def test_a_refresh_tells_what_is_not_ready(provider, server):
+def test_refresh_reports_unready_reasons(provider, server):
     server.handler = lambda request: (
         Answer(200, {"items": []}) if request.path.endswith("/pods") else Answer(200, job(Failed="True"))
     )
@@ -155,13 +155,13 @@ def test_a_refresh_tells_what_is_not_ready(provider, server):
     assert result.reasons == ("Job default/build is not ready", "[Failed] why")
 
 
-def test_a_refresh_of_what_is_ready_tells_nothing(provider, server):
+def test_ready_object_has_no_reasons(provider, server):
     server.answers = [Answer(200, job(Complete="True"))]
 
     assert read_job(provider, None).reasons == ()
 
 
-def test_an_import_judges_nothing(provider, server):
+def test_import_skips_readiness_check(provider, server):
     server.answers = [Answer(200, job(Failed="True"))]
 
     assert read_job(provider, {}).reasons == ()

@@ -5,7 +5,7 @@ import pytest
 from engine.kubernetes.readiness.rules import READY, pod_problems, rule_for
 
 
-class World:
+class RelatedObjects:
     """Related objects by kind."""
 
     def __init__(self, **kinds):
@@ -18,10 +18,11 @@ class World:
         return next((item for item in self.kinds.get(kind, []) if item["metadata"]["name"] == name), None)
 
 
-def judged(api_version, kind, document, **world):
+def readiness_of(api_version, kind, document, **world):
     rule = rule_for(api_version, kind)
     return rule.judge(
-        {"metadata": {"name": "x", "uid": "u", "generation": 1}, "spec": {}, **document}, World(**world)
+        {"metadata": {"name": "x", "uid": "u", "generation": 1}, "spec": {}, **document},
+        RelatedObjects(**world),
     )
 
 
@@ -91,8 +92,8 @@ CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
         ),
     ],
 )
-def test_a_deployment_is_ready_when_its_newest_pods_are(document, world, ready):
-    assert judged("apps/v1", "Deployment", document, **world).ready is ready
+def test_deployment_is_ready_with_newest_pods(document, world, ready):
+    assert readiness_of("apps/v1", "Deployment", document, **world).ready is ready
 
 
 STATEFUL = {
@@ -216,8 +217,8 @@ LATE = {"metadata": {"name": "late"}, "volumeBindingMode": "WaitForFirstConsumer
         ),
     ],
 )
-def test_each_kind_has_its_own_idea_of_ready(api_version, kind, document, world, ready):
-    verdict = judged(api_version, kind, document, **world)
+def test_readiness_rules_by_kind(api_version, kind, document, world, ready):
+    verdict = readiness_of(api_version, kind, document, **world)
 
     assert verdict.ready is ready
     assert verdict == READY or verdict.reasons
@@ -231,12 +232,12 @@ def test_simple_kinds_are_ready_at_once(kind):
 
 def test_a_failed_job_will_never_be_ready():
     failed = [{"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded", "message": "too often"}]
-    verdict = judged("batch/v1", "Job", {"status": {"conditions": failed}})
+    verdict = readiness_of("batch/v1", "Job", {"status": {"conditions": failed}})
 
     assert (verdict.failed, verdict.reasons) == (True, ("[BackoffLimitExceeded] too often",))
 
 
-def test_the_troubles_of_pods_are_told():
+def test_reports_pod_problems():
     pod = {
         "metadata": {"name": "p", "namespace": "n"},
         "status": {

@@ -1,4 +1,4 @@
-"""The waitFor annotation: conditions in the program's own words."""
+"""The waitFor annotation: custom readiness conditions."""
 
 import pytest
 
@@ -35,11 +35,11 @@ DOCUMENT = {
         pytest.param('["condition=Ready", "condition=Synced"]', False, id="one does not"),
     ],
 )
-def test_conditions_in_the_programs_own_words(text, holds):
+def test_evaluates_wait_for_conditions(text, holds):
     assert all(condition(DOCUMENT) for _, condition in conditions(text)) is holds
 
 
 @pytest.mark.parametrize("text", ["jsonpath=.status", "jsonpath={.a[}", "ready", "[1]", "[", "condition="])
-def test_malformed_conditions_are_refused_with_their_wording(text):
+def test_rejects_malformed_conditions(text):
     with pytest.raises(ProviderError, match="waitFor"):
         conditions(text)

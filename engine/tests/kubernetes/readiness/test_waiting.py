@@ -17,10 +17,10 @@ def job(**annotations):
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {}}
 
 
-def live(version="1", *found, **annotations):
+def live(version="1", *conditions, **annotations):
     document = job(**annotations)
     document["metadata"] |= {"uid": "u", "resourceVersion": version}
-    return {**document, "status": {"startTime": "t", "conditions": list(found)}}
+    return {**document, "status": {"startTime": "t", "conditions": list(conditions)}}
 
 
 def events(*objects):
@@ -35,7 +35,7 @@ COMPLETE = {"type": "Complete", "status": "True"}
 FAILED = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too slow"}
 
 
-def test_a_create_returns_the_object_as_it_was_when_ready(provider, server):
+def test_create_returns_ready_object(provider, server):
     server.answers = [Answer(201, live("1")), Answer(stream=events(live("2"), live("3", COMPLETE)))]
     server.handler = lambda request: Answer(stream=events(live("3", COMPLETE)))
     result = provider.create(urn=URN, inputs=job())
@@ -44,7 +44,7 @@ def test_a_create_returns_the_object_as_it_was_when_ready(provider, server):
     assert server.requests[1].query["fieldSelector"] == "metadata.name=build"
 
 
-def test_an_object_that_fails_is_recorded_with_the_reasons(provider, server):
+def test_failed_object_is_recorded_with_reasons(provider, server):
     server.answers = [Answer(201, live("1", FAILED))]
 
     with pytest.raises(PartialFailure) as caught:
@@ -75,7 +75,7 @@ def test_objects_with_skip_await_are_not_watched(provider, server):
     assert [request.method for request in server.requests] == ["POST"]
 
 
-def test_the_annotation_replaces_the_kinds_own_rule(provider, server):
+def test_wait_for_overrides_builtin_rule(provider, server):
     text = {"pulumi.com/waitFor": "jsonpath={.status.startTime}=t"}
     server.answers = [Answer(201, live("1", **text))]
     provider.create(urn=URN, inputs=job(**text))
@@ -83,10 +83,10 @@ def test_the_annotation_replaces_the_kinds_own_rule(provider, server):
     assert [request.method for request in server.requests] == ["POST"]
 
 
-def test_a_condition_that_does_not_come_is_told_with_what_its_controller_says(provider, server):
+def test_timeout_includes_condition_message(provider, server):
     text = {"pulumi.com/waitFor": "condition=Ready", "pulumi.com/timeoutSeconds": "0"}
-    said = {"type": "Ready", "status": "False", "message": "the store has no such entry"}
-    server.answers = [Answer(201, live("1", said, **text))]
+    condition = {"type": "Ready", "status": "False", "message": "the store has no such entry"}
+    server.answers = [Answer(201, live("1", condition, **text))]
 
     with pytest.raises(PartialFailure) as unready:
         provider.create(urn=URN, inputs=job(**text))
@@ -97,7 +97,7 @@ def test_a_condition_that_does_not_come_is_told_with_what_its_controller_says(pr
     )
 
 
-def test_an_object_that_vanishes_while_it_is_awaited_is_a_failure(provider, server):
+def test_deletion_during_wait_fails(provider, server):
     gone = queue.Queue()
     gone.put({"type": "DELETED", "object": live("2")})
     gone.put(None)
@@ -107,7 +107,7 @@ def test_an_object_that_vanishes_while_it_is_awaited_is_a_failure(provider, serv
         provider.create(urn=URN, inputs=job())
 
 
-def test_a_watch_that_started_too_late_is_taken_up_by_a_read(provider, server):
+def test_expired_watch_falls_back_to_get(provider, server):
     expired = queue.Queue()
     expired.put({"type": "ERROR", "object": {"code": 410, "reason": "Expired", "message": "too old"}})
     expired.put(None)
@@ -117,7 +117,7 @@ def test_a_watch_that_started_too_late_is_taken_up_by_a_read(provider, server):
     assert result.outputs["metadata"]["resourceVersion"] == "9"
 
 
-def test_a_watch_that_ends_is_resumed_where_it_stopped(provider, server):
+def test_watch_resumes_from_last_version(provider, server):
     server.answers = [
         Answer(201, live("1")),
         Answer(stream=events(live("2"))),
@@ -131,37 +131,37 @@ def test_a_watch_that_ends_is_resumed_where_it_stopped(provider, server):
 
 
 @pytest.mark.parametrize("code", [403, 500])
-def test_objects_that_may_not_be_watched_are_polled(provider, server, monkeypatch, code):
+def test_failed_watch_falls_back_to_polling(provider, server, monkeypatch, code):
     monkeypatch.setattr("engine.kubernetes.readiness.waiting._POLL_SECONDS", 0.01)
-    found = iter([live("2"), live("3", COMPLETE)])
+    versions = iter([live("2"), live("3", COMPLETE)])
 
-    def answer(request):
+    def respond(request):
         if request.method == "POST":
             return Answer(201, live("1"))
-        return status(code, "Refused", "no") if request.query.get("watch") else Answer(200, next(found))
+        return status(code, "Refused", "no") if request.query.get("watch") else Answer(200, next(versions))
 
-    server.handler = answer
+    server.handler = respond
 
     assert provider.create(urn=URN, inputs=job()).outputs["metadata"]["resourceVersion"] == "3"
 
 
-def test_a_job_that_goes_on_gets_its_time_anew(provider, server):
+def test_job_progress_resets_timeout(provider, server):
     """Each change comes 0.6 s after the last one, and the limit is 1 s."""
     changes = iter([live("2"), live("3"), live("4", COMPLETE)])
 
-    def answer(request):
+    def respond(request):
         if request.method == "POST":
             return Answer(201, live("1", **{"pulumi.com/timeoutSeconds": "1"}))
         threading.Event().wait(0.6)
         return Answer(stream=events(next(changes)))
 
-    server.handler = answer
+    server.handler = respond
     document = job(**{"pulumi.com/timeoutSeconds": "1"})
 
     assert provider.create(urn=URN, inputs=document).outputs["metadata"]["resourceVersion"] == "4"
 
 
-def test_a_job_that_is_not_complete_is_replaced_on_request(provider, server):
+def test_replace_unready_replaces_incomplete_job(provider, server):
     document = job(**{"pulumi.com/replaceUnready": "true"})
     recorded = {**live("1"), "__inputs": document}
     server.answers = [
@@ -177,16 +177,16 @@ def test_a_job_that_is_not_complete_is_replaced_on_request(provider, server):
     assert [bool(verdict.replaces) for verdict in verdicts] == [True, False, True]
 
 
-def test_a_canceled_wait_ends_with_the_object_as_it_is(provider, server):
-    """As for ^C: the operation has to end, and the next one to know what is there."""
+def test_canceled_wait_returns_current_object(provider, server):
+    """On Ctrl-C the operation must end, and the next one needs the object's state."""
 
-    def answer(request):
+    def respond(request):
         if request.method == "POST":
             return Answer(201, live("1"))
         provider.cancel()
         return Answer(stream=events(live("2")))
 
-    server.handler = answer
+    server.handler = respond
 
     with pytest.raises(PartialFailure, match="waiting for Job default/build was canceled") as caught:
         provider.create(urn=URN, inputs=job())

@@ -1,4 +1,4 @@
-"""An engine whose cluster takes everything, and recorded deployments."""
+"""An engine with a mock cluster, and builders for recorded deployments."""
 
 import pytest
 
@@ -12,22 +12,22 @@ STACK = StackRef("project", "dev")
 
 
 class Cluster:
-    """Takes every create and forgets nothing."""
+    """Accepts and records every create."""
 
     def __init__(self):
-        self.made = []
+        self.created = []
 
     def __call__(self, request):
         if request.method == "POST":
-            self.made.append(request.body)
-            metadata = {**request.body["metadata"], "uid": f"u{len(self.made)}", "resourceVersion": "1"}
+            self.created.append(request.body)
+            metadata = {**request.body["metadata"], "uid": f"u{len(self.created)}", "resourceVersion": "1"}
             return Answer(201, {**request.body, "metadata": metadata})
         if request.method == "DELETE":
             return Answer(200, {"kind": "Status", "status": "Success"})
         return status(404, "NotFound", f"nothing at {request.path}")
 
     def names(self):
-        return [item["metadata"]["name"] for item in self.made]
+        return [item["metadata"]["name"] for item in self.created]
 
 
 @pytest.fixture
@@ -64,13 +64,13 @@ def resource(document, number=0, token="", **options):
     return {"urn": urn, "type": kind, "custom": True, "inputs": document, **options}
 
 
-def made(kind="ConfigMap", name="one", namespace="ns", api="v1", **rest):
+def manifest(kind="ConfigMap", name="one", namespace="ns", api="v1", **rest):
     metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
     return {"apiVersion": api, "kind": kind, "metadata": metadata, **rest}
 
 
-def only(deployment, **options):
-    """The one object that a deployment gives."""
+def exported_object(deployment, **options):
+    """Returns the only object that a deployment exports."""
     files = export(deployment, stack="dev", **options).files
     (name,) = [name for name in files if name != KUSTOMIZATION]
     (document,) = decode(files[name])

@@ -38,7 +38,7 @@ def resources(engine):
     return resources
 
 
-def test_a_file_of_v1_becomes_resources(up, cluster, resources, tmp_path):
+def test_v1_config_file_creates_resources(up, cluster, resources, tmp_path):
     (tmp_path / "all.yaml").write_text(MANIFEST)
 
     def program():
@@ -58,14 +58,15 @@ def test_a_file_of_v1_becomes_resources(up, cluster, resources, tmp_path):
     }
 
 
-def test_a_group_of_v1_transforms_names_and_does_not_wait(up, cluster, resources):
+def test_v1_config_group_applies_options(up, cluster, resources):
     def label(obj, opts):
         obj["metadata"]["labels"] = {"seen": "yes"}
 
     def program():
         from pulumi_kubernetes.yaml import ConfigGroup
 
-        # The SDK hands lists to transformations before it takes them apart, and its own for skip_await fails.
+        # The SDK passes lists to transformations before expanding them, which breaks its skip_await
+        # transformation.
         texts = [text for text in MANIFEST.split("---") if "kind: List" not in text]
         ConfigGroup("app", yaml=texts, transformations=[label], resource_prefix="one", skip_await=True)
 
@@ -76,7 +77,7 @@ def test_a_group_of_v1_transforms_names_and_does_not_wait(up, cluster, resources
     assert any(urn.endswith("ConfigMap::one-space/settings") for urn in resources())
 
 
-def test_a_group_of_v2_is_made_in_order(up, cluster, resources, tmp_path):
+def test_v2_config_group_creates_in_order(up, cluster, resources, tmp_path):
     (tmp_path / "more.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: more}}")
 
     def program():
@@ -89,21 +90,21 @@ def test_a_group_of_v2_is_made_in_order(up, cluster, resources, tmp_path):
 
     result = up(program)
 
-    made = cluster.names()
-    assert sorted(made) == ["hidden", "more", "plain", "settings", "space"]
-    assert made.index("space") < min(made.index(name) for name in ("hidden", "plain", "settings"))
-    found = resources()
+    created = cluster.names()
+    assert sorted(created) == ["hidden", "more", "plain", "settings", "space"]
+    assert created.index("space") < min(created.index(name) for name in ("hidden", "plain", "settings"))
+    state = resources()
     component = "kubernetes:yaml/v2:ConfigGroup"
-    settings = found[f"{component}$kubernetes:core/v1:ConfigMap::app:space/settings"]
+    settings = state[f"{component}$kubernetes:core/v1:ConfigMap::app:space/settings"]
     (dependency,) = settings["dependencies"]
     assert dependency.endswith("kubernetes:core/v1:Namespace::app:space")
     assert settings["inputs"]["data"] == {"since": "2024-01-02"}
-    assert f"{component}$kubernetes:core/v1:ConfigMap::app:default/more" in found
-    assert json.dumps(found).find("hunter2") == -1
+    assert f"{component}$kubernetes:core/v1:ConfigMap::app:default/more" in state
+    assert json.dumps(state).find("hunter2") == -1
     assert result.outputs["count"] == 5
 
 
-def test_prefix_and_waiting_of_v2_follow_the_inputs(up, cluster, resources, tmp_path):
+def test_v2_honours_prefix_and_skip_await(up, cluster, resources, tmp_path):
     (tmp_path / "all.yaml").write_text(MANIFEST)
 
     def program():
@@ -117,7 +118,7 @@ def test_prefix_and_waiting_of_v2_follow_the_inputs(up, cluster, resources, tmp_
     assert {item["metadata"]["annotations"]["pulumi.com/skipAwait"] for item in cluster.made} == {"true"}
 
 
-def test_a_preview_of_v2_makes_nothing(up, cluster):
+def test_v2_preview_creates_nothing(up, cluster):
     def program():
         from pulumi_kubernetes.yaml.v2 import ConfigGroup
 
@@ -128,7 +129,7 @@ def test_a_preview_of_v2_makes_nothing(up, cluster):
     assert cluster.made == []
 
 
-def test_children_whose_manifest_is_not_known_yet_are_left_to_the_real_run(up, cluster):
+def test_preview_skips_unknown_manifest(up, cluster):
     def program():
         from pulumi_kubernetes.core.v1 import ConfigMap
         from pulumi_kubernetes.yaml.v2 import ConfigGroup
@@ -143,7 +144,7 @@ def test_children_whose_manifest_is_not_known_yet_are_left_to_the_real_run(up, c
     assert sorted(cluster.names()) == ["first", "first", "hidden", "space"]
 
 
-def test_a_manifest_that_cannot_be_read_fails_the_component_by_name(up, cluster):
+def test_unreadable_manifest_fails_component(up, cluster):
     def program():
         from pulumi_kubernetes.yaml.v2 import ConfigFile
 
@@ -156,14 +157,14 @@ def test_a_manifest_that_cannot_be_read_fails_the_component_by_name(up, cluster)
 @pytest.mark.parametrize(
     "token", ["kubernetes:helm.sh/v3:Release", "kubernetes:helm.sh/v4:Chart", "kubernetes:helm:template"]
 )
-def test_helm_is_refused_with_the_remedy(token):
+def test_rejects_helm_with_hint(token):
     assert token in unsupported_token_reason(token)
     assert "Helm itself" in unsupported_token_reason(token) or "helm template" in unsupported_token_reason(
         token
     )
 
 
-def test_a_chart_is_refused_before_anything_is_made(up, cluster):
+def test_rejects_chart_before_any_create(up, cluster):
     def program():
         from pulumi_kubernetes.helm.v4 import Chart
 

@@ -1,4 +1,4 @@
-"""A recorded deployment as plain manifests: what is written, under which names, and what never is."""
+"""Export of a recorded deployment as plain manifests."""
 
 import json
 from pathlib import Path
@@ -19,13 +19,13 @@ from engine.kubernetes.yaml.export import (
 from engine.kubernetes.yaml.manifests import decode
 from engine.kubernetes.yaml.secret_store import SecretStore
 from engine.kubernetes.yaml.writer import dump
-from engine.tests.kubernetes.yaml.conftest import made, only, recorded, resource
+from engine.tests.kubernetes.yaml.conftest import exported_object, manifest, recorded, resource
 
 STATES = Path(__file__).parents[2] / "golden" / "states"
 CIPHER = {"4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", "ciphertext": "v1:x"}
 
 
-def test_states_of_pulumi_are_exported_as_one_file_an_object_in_the_order_of_application():
+def test_exports_one_ordered_file_per_object():
     deployment = json.loads((STATES / "healed.json").read_text())["checkpoint"]["latest"]
 
     exported = export(deployment, stack="dev")
@@ -46,7 +46,7 @@ def test_states_of_pulumi_are_exported_as_one_file_an_object_in_the_order_of_app
         assert "pulumi" not in exported.files[name]
 
 
-def test_exporting_twice_gives_the_same_texts():
+def test_export_is_deterministic():
     deployment = json.loads((STATES / "healed.json").read_text())["checkpoint"]["latest"]
 
     other = {**deployment, "resources": [*reversed(deployment["resources"])]}
@@ -54,14 +54,14 @@ def test_exporting_twice_gives_the_same_texts():
     assert export(deployment, stack="dev").files == export(other, stack="dev").files
 
 
-def test_kinds_come_before_their_objects_and_rules_after_what_they_judge():
+def test_files_are_ordered_by_dependency():
     documents = [
-        made("ValidatingAdmissionPolicyBinding", "b", "", "admissionregistration.k8s.io/v1"),
-        made("Zone", "z", api="example.com/v1"),
-        made("Role", "r", api="rbac.authorization.k8s.io/v1"),
-        made("Namespace", "ns", ""),
-        made("CustomResourceDefinition", "zones.example.com", "", "apiextensions.k8s.io/v1"),
-        made("ValidatingAdmissionPolicy", "p", "", "admissionregistration.k8s.io/v1"),
+        manifest("ValidatingAdmissionPolicyBinding", "b", "", "admissionregistration.k8s.io/v1"),
+        manifest("Zone", "z", api="example.com/v1"),
+        manifest("Role", "r", api="rbac.authorization.k8s.io/v1"),
+        manifest("Namespace", "ns", ""),
+        manifest("CustomResourceDefinition", "zones.example.com", "", "apiextensions.k8s.io/v1"),
+        manifest("ValidatingAdmissionPolicy", "p", "", "admissionregistration.k8s.io/v1"),
     ]
 
     names = list(export(recorded(*documents), stack="dev").files)
@@ -76,8 +76,8 @@ def test_kinds_come_before_their_objects_and_rules_after_what_they_judge():
     ]
 
 
-def test_annotations_of_people_are_exported_and_those_of_engine_and_server_are_not():
-    document = made(
+def test_strips_engine_and_server_metadata():
+    document = manifest(
         status={"phase": "x"},
         metadata={
             "name": "one",
@@ -89,20 +89,20 @@ def test_annotations_of_people_are_exported_and_those_of_engine_and_server_are_n
         },
     )
 
-    found = only(recorded(document))
+    exported = exported_object(recorded(document))
 
-    assert found == made(metadata={"name": "one", "namespace": "ns", "annotations": {"team": "a"}})
+    assert exported == manifest(metadata={"name": "one", "namespace": "ns", "annotations": {"team": "a"}})
 
 
-def test_a_definition_is_written_in_the_servers_spelling():
+def test_crd_uses_server_field_names():
     schema = {"x_kubernetes_preserve_unknown_fields": True}
-    definition = made(
+    definition = manifest(
         "CustomResourceDefinition", "z.e.com", "", "apiextensions.k8s.io/v1", spec={"versions": [schema]}
     )
 
-    found = only(recorded(definition))
+    exported = exported_object(recorded(definition))
 
-    assert found["spec"]["versions"] == [{"x-kubernetes-preserve-unknown-fields": True}]
+    assert exported["spec"]["versions"] == [{"x-kubernetes-preserve-unknown-fields": True}]
 
 
 @pytest.mark.parametrize(
@@ -114,90 +114,94 @@ def test_a_definition_is_written_in_the_servers_spelling():
             id="aws",
         ),
         pytest.param(
-            resource(made(), token="kubernetes:core/v1:ConfigMapPatch"),
+            resource(manifest(), token="kubernetes:core/v1:ConfigMapPatch"),
             "r0 (kubernetes:core/v1:ConfigMapPatch): a patch of an object that is managed elsewhere",
             id="patch",
         ),
         pytest.param(
-            resource(made(), external=True),
+            resource(manifest(), external=True),
             "r0 (kubernetes:v1:ConfigMap): only read by the stack, managed elsewhere",
             id="read",
         ),
         pytest.param(
-            resource(made("Job", api="batch/v1", spec={"ttlSecondsAfterFinished": 60})),
+            resource(manifest("Job", api="batch/v1", spec={"ttlSecondsAfterFinished": 60})),
             "r0 (kubernetes:batch/v1:Job): a Job that is removed after it finishes, and would run again",
             id="job",
         ),
         pytest.param(
-            resource(made("Secret", data={"a": "Yg=="})), "Secret ns/one: its data is secret", id="secret"
+            resource(manifest("Secret", data={"a": "Yg=="})), "Secret ns/one: its data is secret", id="secret"
         ),
         pytest.param(
-            resource(made("Secret", stringData=CIPHER)), "Secret ns/one: its data is secret", id="encrypted"
+            resource(manifest("Secret", stringData=CIPHER)),
+            "Secret ns/one: its data is secret",
+            id="encrypted",
         ),
         pytest.param(
-            resource(made(data={"a": CIPHER})),
+            resource(manifest(data={"a": CIPHER})),
             "ConfigMap ns/one: some of its values are secret",
             id="secret-elsewhere",
         ),
         pytest.param(
-            resource({**made(), "metadata": CIPHER}),
+            resource({**manifest(), "metadata": CIPHER}),
             "a ConfigMap: some of its values are secret",
             id="secret-name",
         ),
         pytest.param(
-            resource(made(data={"a": "04da6b54-80e4-46f7-96ec-b56ff0331ba9"})),
+            resource(manifest(data={"a": "04da6b54-80e4-46f7-96ec-b56ff0331ba9"})),
             "ConfigMap ns/one: some of its values cannot be written in manifests",
             id="unknown",
         ),
     ],
 )
-def test_objects_that_no_manifest_can_hold_are_named_in_file_and_answer(raw, reason):
-    exported = export({"resources": [raw, resource(made(name="two"), 1)]}, stack="dev")
+def test_reports_omitted_objects(raw, reason):
+    exported = export({"resources": [raw, resource(manifest(name="two"), 1)]}, stack="dev")
 
     assert exported.left_out == (reason,)
     assert f"# Omitted: {reason}\n" in exported.files[KUSTOMIZATION]
     assert list(exported.files) == ["2-configmap_ns_two.yaml", KUSTOMIZATION]
 
 
-def test_components_providers_and_what_waits_for_deletion_are_no_objects():
-    deployment = recorded(made())
+def test_skips_components_providers_and_pending_deletes():
+    deployment = recorded(manifest())
     deployment["resources"] += [
         {"urn": "urn:pulumi:dev::p::a:b:C::c", "type": "a:b:C", "custom": False},
         resource({"version": "4"}, 1, token="pulumi:providers:kubernetes"),
-        resource(made(data={"old": "1"}), 2, delete=True),
+        resource(manifest(data={"old": "1"}), 2, delete=True),
     ]
 
-    assert only(deployment) == made()
+    assert exported_object(deployment) == manifest()
     assert export(deployment, stack="dev").left_out == ()
 
 
-def test_a_secret_without_data_hides_nothing_and_stays():
-    token = made("Secret", "token", type="kubernetes.io/service-account-token")
+def test_exports_secret_without_data():
+    token = manifest("Secret", "token", type="kubernetes.io/service-account-token")
 
-    assert only(recorded(token), store=SecretStore.parse("vault")) == token
+    assert exported_object(recorded(token), store=SecretStore.parse("vault")) == token
 
 
-def test_secrets_are_written_where_that_was_asked_for():
+def test_exports_secrets_only_on_request():
     opened = {
         "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270",
         "plaintext": '{"a":"Yg=="}',
     }
 
-    assert only(recorded(made("Secret", data=opened)), plain=True) == made("Secret", data={"a": "Yg=="})
-    assert export(recorded(made("Secret", data=opened)), stack="dev").files == {}
+    assert exported_object(recorded(manifest("Secret", data=opened)), plain=True) == manifest(
+        "Secret", data={"a": "Yg=="}
+    )
+    assert export(recorded(manifest("Secret", data=opened)), stack="dev").files == {}
 
 
-def test_objects_of_the_same_name_in_two_clusters_are_refused():
+def test_rejects_duplicate_objects():
     with pytest.raises(ExportError, match="dev contains /namespaces/ns/ConfigMap/one twice"):
-        export(recorded(made(), made()), stack="dev")
+        export(recorded(manifest(), manifest()), stack="dev")
 
 
-def test_a_deployment_with_open_operations_is_refused_with_the_remedy():
+def test_rejects_pending_operations():
     with pytest.raises(ExportError, match=r"1 operations of the stack were interrupted.*run `refresh`"):
-        export({**recorded(made()), "pending_operations": [{}]}, stack="dev")
+        export({**recorded(manifest()), "pending_operations": [{}]}, stack="dev")
 
 
-def test_an_export_knows_its_own_kustomization_and_no_other():
+def test_recognises_only_own_kustomization():
     assert exported_entries(kustomization(["a.yaml", "b"], "dev")) == ["a.yaml", "b"]
     assert exported_entries(kustomization(["../a.yaml", "..", "b/c.yaml"], "dev")) == []
     assert exported_entries("kind: Kustomization\nresources:\n- a.yaml\n") is None
@@ -212,7 +216,7 @@ VALUES = st.recursive(
 
 
 @given(st.dictionaries(st.text(min_size=1), VALUES, min_size=1))
-def test_manifests_are_read_back_as_kubernetes_tools_read_them(document):
+def test_manifests_round_trip(document):
     text = dump(document)
 
     assert decode(text) == [document]
@@ -224,7 +228,7 @@ NAMES = st.from_regex(r"[a-z0-9:.-]{1,253}", fullmatch=True)
 
 @given(st.lists(st.tuples(NAMES, NAMES, NAMES), min_size=2, max_size=2, unique=True))
 def test_different_objects_have_different_files(keys):
-    names = [file_name(made("Kind", name, space, f"{group}/v1")) for group, space, name in keys]
+    names = [file_name(manifest("Kind", name, space, f"{group}/v1")) for group, space, name in keys]
 
     assert names[0] != names[1]
     assert all(len(name.encode()) <= 255 and "/" not in name for name in names)

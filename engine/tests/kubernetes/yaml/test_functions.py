@@ -5,6 +5,6 @@ import pytest
 from engine.provider import ProviderError
 
 
-def test_functions_are_refused_by_name(provider):
+def test_rejects_unsupported_functions(provider):
     with pytest.raises(ProviderError, match=r"kubernetes:helm:template.*Pulumi's own engine"):
         provider.invoke("kubernetes:helm:template", {})

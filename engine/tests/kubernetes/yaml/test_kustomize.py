@@ -26,11 +26,11 @@ def test_kustomize_folders_are_built(up, cluster, tmp_path):
 
     up(program)
 
-    places = {(item["metadata"]["name"], item["metadata"]["namespace"]) for item in cluster.made}
-    assert places == {("my-settings", "default"), ("my-settings", "space")}
+    locations = {(item["metadata"]["name"], item["metadata"]["namespace"]) for item in cluster.made}
+    assert locations == {("my-settings", "default"), ("my-settings", "space")}
 
 
-def test_kustomize_without_its_program_is_refused_with_the_remedy(up, cluster, monkeypatch, tmp_path):
+def test_reports_missing_kustomize_binary(up, cluster, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
 
     def program():

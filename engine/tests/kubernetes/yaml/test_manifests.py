@@ -46,11 +46,11 @@ def document(name="a", kind="ConfigMap", **more):
         pytest.param("|-\n  two\n  lines", "two\nlines", id="a block"),
     ],
 )
-def test_scalars_are_what_kubernetes_takes_them_for(text, value):
-    (found,) = decode(f"key: {text}")
+def test_scalars_parse_like_kubernetes(text, value):
+    (parsed,) = decode(f"key: {text}")
 
-    assert found["key"] == value
-    assert type(found["key"]) is type(value)
+    assert parsed["key"] == value
+    assert type(parsed["key"]) is type(value)
 
 
 @given(
@@ -63,18 +63,18 @@ def test_scalars_are_what_kubernetes_takes_them_for(text, value):
         lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
     )
 )
-def test_json_is_read_as_it_is(value):
+def test_parses_json(value):
     assert decode(json.dumps({"data": value})) == [{"data": value}]
 
 
-def test_a_stream_holds_several_documents_and_empty_ones_are_left_out():
+def test_skips_empty_documents_in_stream():
     assert decode("---\na: 1\n---\n---\n# a comment\n---\nb: 2\n") == [{"a": 1}, {"b": 2}]
 
 
 def test_anchors_and_merges_are_followed():
-    (found,) = decode("base: &base {a: 1}\nuse:\n  <<: *base\n  b: 2\n")
+    (parsed,) = decode("base: &base {a: 1}\nuse:\n  <<: *base\n  b: 2\n")
 
-    assert found["use"] == {"a": 1, "b": 2}
+    assert parsed["use"] == {"a": 1, "b": 2}
 
 
 @pytest.mark.parametrize(
@@ -85,12 +85,12 @@ def test_anchors_and_merges_are_followed():
         pytest.param("!!python/object/apply:os.getcwd []", "not valid YAML", id="code"),
     ],
 )
-def test_texts_that_are_no_manifest_are_refused(text, words):
+def test_rejects_invalid_manifest(text, words):
     with pytest.raises(ProviderError, match=words):
         decode(text)
 
 
-def test_lists_are_expanded_where_they_stand():
+def test_lists_are_expanded_in_place():
     inner = {"apiVersion": "v1", "kind": "List", "items": [document("b"), document("c")]}
     outer = {"apiVersion": "v1", "kind": "ConfigMapList", "items": [document("a"), inner]}
 
@@ -113,23 +113,23 @@ def test_the_core_group_has_one_spelling():
         pytest.param({"apiVersion": "v1", "kind": "ConfigMap"}, r"require a \.metadata\.name", id="name"),
     ],
 )
-def test_documents_that_are_no_object_are_refused_and_shown(wrong, words):
+def test_rejects_incomplete_objects(wrong, words):
     with pytest.raises(ProviderError, match=words):
         expand_lists([wrong])
 
 
-def test_objects_get_the_namespace_where_their_kind_has_one():
+def test_namespace_is_set_for_namespaced_kinds():
     documents = [
         document(kind="Namespace"),
         document(),
         {**document(), "metadata": {"name": "a", "namespace": "own"}},
     ]
-    found = with_default_namespace(documents, "given", lambda _, kind: kind != "Namespace")
+    objects = with_default_namespace(documents, "given", lambda _, kind: kind != "Namespace")
 
-    assert [item["metadata"].get("namespace") for item in found] == [None, "given", "own"]
+    assert [item["metadata"].get("namespace") for item in objects] == [None, "given", "own"]
 
 
-def test_files_are_read_by_name_and_by_pattern(tmp_path):
+def test_reads_files_by_name_and_glob(tmp_path):
     for name in ("b.yaml", "a.yaml", "c.txt"):
         (tmp_path / name).write_text(name)
 
@@ -152,7 +152,7 @@ def test_urls_are_fetched(server):
         list(read([f"{server.url}/none.yaml"], patterns=True))
 
 
-def test_files_that_are_not_text_are_refused_with_their_place(tmp_path):
+def test_binary_file_error_names_source(tmp_path):
     (tmp_path / "binary.yaml").write_bytes(b"a: \xff")
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=str(tmp_path))
     with http.server.HTTPServer(("127.0.0.1", 0), handler) as web:

@@ -1,4 +1,4 @@
-"""The order in which the objects of a manifest can be made."""
+"""Creation order of the objects in a manifest."""
 
 import pytest
 from hypothesis import given
@@ -15,17 +15,17 @@ def an_object(name, kind="ConfigMap", namespace="", api_version="v1", waits_for=
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata} | ({"spec": spec} if spec else {})
 
 
-def names(found):
-    return {key.name: sorted(other.name for other in needed) for key, needed in found.items()}
+def names(graph):
+    return {key.name: sorted(other.name for other in needed) for key, needed in graph.items()}
 
 
 def test_objects_wait_for_their_namespace():
-    found = dependencies(
+    graph = dependencies(
         [an_object("a", namespace="n"), an_object("n", "Namespace"), an_object("b", namespace="m")]
     )
 
-    assert names(found) == {"n": [], "b": [], "a": ["n"]}
-    assert list(found).index(Key("", "Namespace", "", "n")) < list(found).index(
+    assert names(graph) == {"n": [], "b": [], "a": ["n"]}
+    assert list(graph).index(Key("", "Namespace", "", "n")) < list(graph).index(
         Key("", "ConfigMap", "n", "a")
     )
 
@@ -48,8 +48,8 @@ def test_custom_resources_wait_for_their_definition():
     }
 
 
-def test_an_annotation_names_further_objects():
-    found = dependencies(
+def test_annotation_adds_dependencies():
+    graph = dependencies(
         [
             an_object("a", waits_for="apps/namespaces/n/Deployment/d, /Namespace/n"),
             an_object("d", "Deployment", namespace="n", api_version="apps/v1"),
@@ -57,7 +57,7 @@ def test_an_annotation_names_further_objects():
         ]
     )
 
-    assert names(found) == {"n": [], "d": ["n"], "a": ["d", "n"]}
+    assert names(graph) == {"n": [], "d": ["n"], "a": ["d", "n"]}
 
 
 @pytest.mark.parametrize(
@@ -73,28 +73,28 @@ def test_an_annotation_names_further_objects():
         ),
     ],
 )
-def test_objects_that_wait_for_each_other_are_refused(documents, words):
+def test_rejects_invalid_dependencies(documents, words):
     with pytest.raises(ProviderError, match=words):
         dependencies(documents)
 
 
 @given(st.lists(st.tuples(st.integers(0, 9), st.integers(0, 9)), max_size=20), st.randoms())
-def test_objects_come_after_those_that_they_wait_for(edges, random):
+def test_order_is_topological(edges, random):
     waits = {index: {low for low, high in edges if low < high == index} for index in range(10)}
     documents = [
         an_object(f"o{index}", waits_for=",".join(f"/ConfigMap/o{low}" for low in sorted(lows)))
         for index, lows in waits.items()
     ]
     random.shuffle(documents)
-    found = dependencies(documents)
-    order = [key.name for key in found]
+    graph = dependencies(documents)
+    order = [key.name for key in graph]
 
     assert sorted(order) == sorted(f"o{index}" for index in range(10))
-    for key, needed in found.items():
+    for key, needed in graph.items():
         assert {f"o{low}" for low in waits[int(key.name[1:])]} == {other.name for other in needed}
         assert all(order.index(other.name) < order.index(key.name) for other in needed)
 
 
 @given(st.builds(Key, *[st.text("abc", max_size=3)] * 1, *[st.text("abc", min_size=1, max_size=3)] * 3))
-def test_references_are_read_as_they_are_written(key):
+def test_references_round_trip(key):
     assert Key.parse(str(key)) == key

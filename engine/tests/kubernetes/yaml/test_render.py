@@ -27,7 +27,7 @@ def provider(folder):
     return provider
 
 
-def test_objects_become_files_for_their_owner_only(provider, folder):
+def test_renders_owner_only_files(provider, folder):
     created = provider.create(urn=URN, inputs=inputs(a="1"))
     path = folder / "1-manifest" / "v1-configmap-default-settings.yaml"
 
@@ -37,7 +37,7 @@ def test_objects_become_files_for_their_owner_only(provider, folder):
     assert created.outputs["__inputs"] == inputs(a="1")
 
 
-def test_definitions_go_into_a_folder_that_is_applied_first(provider, folder):
+def test_crds_render_to_first_folder(provider, folder):
     definition = {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -55,7 +55,7 @@ def test_a_preview_writes_nothing(provider, folder):
     assert not folder.exists()
 
 
-def test_updates_and_deletions_keep_up_with_the_program(provider, folder):
+def test_updates_and_deletes_rendered_files(provider, folder):
     created = provider.create(urn=URN, inputs=inputs(a="1"))
     path = folder / "1-manifest" / "v1-configmap-default-settings.yaml"
     arguments = {"urn": URN, "id": created.id, "old_inputs": inputs(a="1"), "old_outputs": created.outputs}
@@ -93,7 +93,7 @@ def test_always_render_renders_unchanged_objects_too(folder):
     ).changes
 
 
-def test_a_folder_that_cannot_be_written_is_named(provider, folder):
+def test_reports_unwritable_folder(provider, folder):
     folder.write_text("in the way")
 
     with pytest.raises(ProviderError, match="cannot be written"):

@@ -9,9 +9,9 @@ from engine.kubernetes.yaml.writer import dump
     "value",
     ["1e3", "12e45", "0x1F", "0o17", "1_0", "on", "no", "null", "~", "2026-01-31", "1:20", "=", ".5", "-"],
 )
-def test_a_text_that_some_tool_reads_as_something_else_is_quoted(value):
+def test_ambiguous_strings_are_quoted(value):
     assert f"a: '{value}'" in dump({"a": value})
 
 
-def test_a_text_of_several_lines_is_written_as_lines():
+def test_multiline_string_uses_block_style():
     assert dump({"a": "b\nc\n"}) == "a: |\n  b\n  c\n"
