@@ -1,47 +1,45 @@
-"""`kn-lambda`: the command line for functions. It uses the automation service's HTTP API.
+"""`kn-lambda`: the command line for functions. It uses the control plane's HTTP API.
 
   main              runs a command and returns the exit status
-  command_list      the list of commands
+  command_list      the table of commands
   flags             their flags
-  commands          what they do: a file for each subject
+  commands          their implementations, one file per subject
+  dry_runs          previews for commands whose endpoint has no dry run
   errors            exit statuses, and the error that ends a command
   output            results on standard output, messages on standard error
-  hints             commands in messages, as they have to be typed
-  prompts           what commands ask for at the terminal
-  conditions        how a function is, as the service has judged it
-  run_texts         runs and the calls of trials as text
-
-  settings          the service's URL and token, from flags, variables, files, contexts or a local platform
-  local_platforms   platforms on this machine, and which of them are the user's own
-  client            requests to the service
-  responses         what comes back, its errors, and when a request is sent again
-  proxies           the way there: directly, or through a proxy
-  port_forwarding   the way into a cluster
-  cluster           Kubernetes' API with the user's own rights, for Secrets
-  plans             events that change a function, and their plans as text
+  hints             makes the commands in messages copyable
+  prompts           confirmations and secret input
+  conditions        presents status conditions
+  run_formatting    formats runs and replay test results
+  settings          resolves the control plane's URL and token
+  local_platforms   discovers local platforms, and decides which are trusted
+  client            the HTTP client of the control plane
+  responses         its responses, errors and retries
+  proxies           HTTP proxy support
+  port_forwarding   port forwarding to a cluster
+  cluster           the Kubernetes API with the user's permissions, for Secrets
+  plans             sends changes and prints their plans
   rollout           waits for builds and revisions
-  restoration       brings all functions back after a loss
-  event_data        the data of calls and events
-
-  function_yaml     a folder's function.yaml
-  function_names    names of functions, and those that folders give
-  function_folders  folders of functions, which are none
-  uploads           sends a folder's code
-  project_files     the files of a folder, and their archive
-  gitignore         what .gitignore and .funcignore leave out of it, but for what a function needs
-  running_code      what a function runs with: the files that it has go on being sent
-  monorepo_files    what a function needs of the folders around its own
-  imports_above     what its sources import from the folders above, in each language
-  package_json      package.json, and workspaces of npm, Yarn and pnpm
-  durable_functions functions that are written with AWS's SDKs for durable ones
-  git               runs Git; the commit that is deployed
-
-  dev_process       runs a folder's function on this machine
+  restoration       restores all functions after a loss
+  event_data        reads the data of invocations and events
+  function_yaml     reads function.yaml
+  function_names    validates function names and derives them from folders
+  function_folders  detects folders that contain several functions
+  uploads           uploads a folder's code
+  project_files     lists and packs a folder's files
+  gitignore         applies .gitignore and .funcignore
+  deployed_code     downloads a function's deployed code
+  monorepo_files    finds a function's dependencies in a monorepo
+  parent_imports    finds imports from parent folders, in each language
+  package_json      reads package.json and the workspaces of npm, Yarn and pnpm
+  durable_functions detects functions that use an AWS durable execution SDK
+  git               runs Git and finds the deployed commit
+  dev_process       runs a function locally
   dev_packages      installs its packages
-  file_changes      notices when its files change
-  child_processes   programs that do not outlive this one
-  platform_code     the platform's own packages, in a checkout or in the installed package
+  file_changes      watches its files
+  child_processes   starts processes that never outlive this one
+  platform_code     makes the platform's packages importable
 
-Without the extra `platform` only packaging, pathspec and PyYAML are installed beside it. What takes time to
-import is imported where it is needed, so that commands start fast.
+Without the `platform` extra, the only dependencies are packaging, pathspec and PyYAML. Slow imports are lazy,
+so that commands start fast.
 """

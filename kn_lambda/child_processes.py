@@ -1,4 +1,4 @@
-"""Starts programs that do not outlive this one, however it ends."""
+"""Starts child processes that never outlive this process."""
 
 import contextlib
 import os
@@ -12,8 +12,8 @@ from typing import Final
 
 from kn_lambda.errors import CommandError, Exit
 
-_END_SECONDS: Final = 5
-_TIED: Final = """
+_TERMINATE_TIMEOUT_SECONDS: Final = 5
+_DEATH_SIGNAL_LAUNCHER: Final = """
 import ctypes, os, sys
 if sys.platform == "linux":
     ctypes.CDLL(None).prctl(1, int(sys.argv[2]))  # PR_SET_PDEATHSIG: a signal when our parent dies
@@ -22,39 +22,48 @@ if os.getppid() == int(sys.argv[1]):
 """
 
 
-def tied(command: Sequence[str], number: signal.Signals) -> list[str]:
-    """Return the command for a program that gets a signal when this process dies, however it does.
+def with_parent_death_signal(command: Sequence[str], signal_number: signal.Signals) -> list[str]:
+    """Wrap a command so that it receives a signal when this process dies.
 
-    A program of its own asks for that. Code between fork and exec (preexec_fn) can deadlock if another thread
-    holds a lock, and one may import modules at that time. It is isolated (-I), or it would import modules of
-    the current folder.
+    A small launcher requests the signal. `preexec_fn` could deadlock if another thread holds a lock, for
+    example during an import. The launcher runs isolated (-I), so it does not import modules from the current
+    folder.
     """
-    return [sys.executable, "-S", "-I", "-c", _TIED, str(os.getpid()), str(int(number)), *command]
+    return [
+        sys.executable,
+        "-S",
+        "-I",
+        "-c",
+        _DEATH_SIGNAL_LAUNCHER,
+        str(os.getpid()),
+        str(int(signal_number)),
+        *command,
+    ]
 
 
-def end_on_signals() -> None:
-    """Have `SystemExit` raised by the signals that end a program or close its terminal."""
+def exit_on_signals() -> None:
+    """Raise `SystemExit` on SIGTERM and SIGHUP."""
 
-    def leave(number: int, frame: object) -> None:
+    def handle_signal(number: int, frame: object) -> None:
         sys.exit(128 + number)
 
-    for each in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(each) == signal.SIG_DFL:  # `nohup` ignores one of them.
-            signal.signal(each, leave)
+    for signal_number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(signal_number) == signal.SIG_DFL:  # `nohup` ignores one of them.
+            signal.signal(signal_number, handle_signal)
 
 
 @contextlib.contextmanager
-def started(
+def start(
     command: Sequence[str], env: Mapping[str, str] | None = None, cwd: Path | None = None
 ) -> "Iterator[subprocess.Popen[bytes]]":
-    """Start a program, and end it and its own children afterwards. Raises CommandError if it is missing.
+    """Start a program, and terminate its process group on exit.
 
-    All that it prints is in `stdout`.
+    All its output goes to `stdout`. Raises CommandError if the program is not installed.
     """
     if not shutil.which(command[0]):
         raise CommandError(f"{command[0]} is not installed or not on the PATH", Exit.MISUSED)
     process = subprocess.Popen(
-        tied(command, signal.SIGKILL),
+        with_parent_death_signal(command, signal.SIGKILL),
         env=env,
         cwd=cwd,
         stdin=subprocess.DEVNULL,
@@ -65,25 +74,25 @@ def started(
     try:
         yield process
     finally:
-        _end(process)
+        _terminate(process)
 
 
 def run(command: Sequence[str], cwd: Path, env: Mapping[str, str] | None = None) -> str:
-    """Run a program to its end, and return what it says. Raises CommandError with that if it fails."""
-    with started(command, env, cwd) as process:
+    """Run a program and return its output. Raises CommandError with the output if it fails."""
+    with start(command, env, cwd) as process:
         assert process.stdout is not None
         with process.stdout:
-            said = process.stdout.read().decode(errors="replace").strip()
+            text = process.stdout.read().decode(errors="replace").strip()
         if process.wait():
-            raise CommandError(said or f"{command[0]} exited with code {process.returncode}")
-    return said
+            raise CommandError(text or f"{command[0]} exited with code {process.returncode}")
+    return text
 
 
-def _end(process: "subprocess.Popen[bytes]") -> None:
+def _terminate(process: "subprocess.Popen[bytes]") -> None:
     if process.poll() is None:
         process.terminate()
         try:
-            process.wait(_END_SECONDS)
+            process.wait(_TERMINATE_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             pass
         finally:  # Also after a second Ctrl-C. macOS raises PermissionError for a group that has ended.

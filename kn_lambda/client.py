@@ -1,4 +1,4 @@
-"""HTTP client of the automation service, with retries for requests and streams."""
+"""HTTP client of the control plane, with retries for requests and streams."""
 
 import contextlib
 import http.client
@@ -16,46 +16,46 @@ from pathlib import Path
 from typing import Any, Final, Self
 from urllib.parse import quote, urlencode, urljoin, urlsplit
 
-from kn_lambda.errors import CommandError, Exit, NotReached
-from kn_lambda.function_names import ids_of, name_of, named
+from kn_lambda.errors import CommandError, Exit, UnreachableError
+from kn_lambda.function_names import ids_of, name_of, qualify_name
 from kn_lambda.output import Output
-from kn_lambda.proxies import Way
+from kn_lambda.proxies import Endpoint
 from kn_lambda.responses import (
-    ALIVE_SECONDS,
-    NOBODY,
-    UPLOADS,
-    Answer,
-    Patience,
-    asked_seconds,
-    is_away,
+    HEALTHY_STREAM_SECONDS,
+    MAX_UPLOAD_ATTEMPTS,
+    NO_SERVER_ERRORS,
+    Backoff,
+    Response,
+    error_from_response,
+    is_gateway_error,
     is_temporary,
-    not_ours,
-    other_version,
-    refusal,
+    retry_after_seconds,
+    version_mismatch,
+    wrong_server_error,
 )
-from kn_lambda.settings import Settings, address, find
+from kn_lambda.settings import Settings, normalize_url, resolve_settings
 
-EVENT: Final = "application/cloudevents+json"
+CLOUDEVENT_MEDIA_TYPE: Final = "application/cloudevents+json"
 SOURCE: Final = "kn-lambda"
-CALL: Final = "io.knative.lambda.invoke.sync"
-"""Type of an event that the function itself answers."""
-_UNKNOWN: Final = re.compile(r"^there is no function ([\w.-]+/[\w.-]+)")
-_STREAM: Final = "text/event-stream"
-_ANSWER_SECONDS: Final = 60
-_VERSION_SECONDS: Final = 1
-_PAGE: Final = 100
-_BROKEN: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)
+SYNC_INVOKE_TYPE: Final = "io.knative.lambda.invoke.sync"
+"""Type of the event whose response comes from the function itself."""
+_UNKNOWN_FUNCTION: Final = re.compile(r"^there is no function ([\w.-]+/[\w.-]+)")
+_EVENT_STREAM_MEDIA_TYPE: Final = "text/event-stream"
+_RESPONSE_TIMEOUT_SECONDS: Final = 60
+_VERSION_TIMEOUT_SECONDS: Final = 1
+_PAGE_SIZE: Final = 100
+_CONNECTION_ERRORS: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)
 
 
 class Service:
-    """Connection of a command to the service."""
+    """A command's connection to the control plane."""
 
-    def __init__(self, settings: Settings, say: Callable[[str], None] = lambda text: None) -> None:
-        """`say` takes messages for the user. Raises CommandError."""
+    def __init__(self, settings: Settings, notify: Callable[[str], None] = lambda text: None) -> None:
+        """`notify` receives messages for the user. Raises CommandError."""
         self.settings = settings
-        self._say = say
+        self._notify = notify
         self._tunnel = None
-        self._has_answered = False
+        self._has_responded = False
         if not (settings.server or settings.kube):
             raise CommandError(
                 "no control plane is configured",
@@ -65,9 +65,9 @@ class Service:
         if not settings.server:
             from kn_lambda.port_forwarding import Tunnel
 
-            self._tunnel = Tunnel(settings.kube, say)
-        self.url = self._tunnel.url if self._tunnel else address(settings.server)
-        self._way = Way.to(self.url)
+            self._tunnel = Tunnel(settings.kube, notify)
+        self.url = self._tunnel.url if self._tunnel else normalize_url(settings.server)
+        self._endpoint = Endpoint.for_url(self.url)
 
     def __enter__(self) -> Self:
         return self
@@ -76,27 +76,27 @@ class Service:
         if self._tunnel:
             self._tunnel.close()
 
-    def hold(self) -> None:
+    def keep_tunnel_open(self) -> None:
         """Keep the port forwarding to the cluster open until Ctrl-C."""
         if self._tunnel:
             self._tunnel.wait()
 
-    def named(self, name: str) -> str:
-        """Return a function's whole name. Raises CommandError."""
-        return named(name, self.settings)
+    def qualify_name(self, name: str) -> str:
+        """Return a function's full name, including its tenant. Raises CommandError."""
+        return qualify_name(name, self.settings)
 
     def get(self, path: str, **query: object) -> dict[str, Any]:
         """Return the object at a path. Raises CommandError."""
-        return self.ask("GET", path, query=query).json()
+        return self.request("GET", path, query=query).json()
 
     def find(self, path: str, *absent: int) -> dict[str, Any]:
         """Return the object at a path; empty for 404 and the statuses `absent`. Raises CommandError."""
-        answer = self.ask("GET", path, accept=(404, *absent))
-        return answer.json() if answer.status == 200 else {}
+        response = self.request("GET", path, accept=(404, *absent))
+        return response.json() if response.status == 200 else {}
 
-    def listed(self, kind: str, wanted: int = _PAGE, **query: object) -> Iterator[dict[str, Any]]:
-        """Yield all functions or runs, by pages that are not longer than `wanted`. Raises CommandError."""
-        query["limit"] = max(min(wanted, _PAGE), 1)
+    def paginate(self, kind: str, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[dict[str, Any]]:
+        """Yield all functions or runs, in pages of at most `page_size`. Raises CommandError."""
+        query["limit"] = max(min(page_size, _PAGE_SIZE), 1)
         while True:
             page = self.get(f"/{kind}", **query)
             yield from page[kind]
@@ -105,23 +105,25 @@ class Service:
             query["continue"] = page["continue"]
 
     def latest_runs(self, name: str = "") -> list[dict[str, Any]]:
-        """Return the latest runs of a function, or of all; none from a service that keeps none."""
+        """Return the latest runs of one or all functions; empty if runs are not recorded."""
         try:
-            return list(self.get("/runs", **(ids_of(name) if name else {"limit": _PAGE}))["runs"])
+            return list(self.get("/runs", **(ids_of(name) if name else {"limit": _PAGE_SIZE}))["runs"])
         except CommandError:
             return []
 
-    def changed(self, path: str, seen: Answer, seconds: int = 30) -> Answer:
-        """Return the response at a path once it differs from the one seen, or 304 after so many seconds."""
-        tag = seen.headers.get("etag", "")
-        return self.ask("GET", path, query={"wait": seconds}, headers={"If-None-Match": tag} if tag else {})
+    def wait_for_change(self, path: str, previous: Response, seconds: int = 30) -> Response:
+        """Return the response at a path once it differs from `previous`, or 304 after `seconds`."""
+        etag = previous.headers.get("etag", "")
+        return self.request(
+            "GET", path, query={"wait": seconds}, headers={"If-None-Match": etag} if etag else {}
+        )
 
     def post(self, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
-        """Send an object, or nothing, and return the one of the response. Raises CommandError."""
+        """POST an optional JSON object and return the response's object. Raises CommandError."""
         content = b"" if body is None else json.dumps(body).encode()
-        return self.ask("POST", path, content, headers={"Content-Type": "application/json"}).json()
+        return self.request("POST", path, content, headers={"Content-Type": "application/json"}).json()
 
-    def ask(
+    def request(
         self,
         method: str,
         path: str,
@@ -131,191 +133,217 @@ class Service:
         headers: Mapping[str, str] | None = None,
         accept: tuple[int, ...] = (),
         repeatable: bool = True,
-    ) -> Answer:
-        """Return a successful response, one with a status in `accept`, or any answer of a function.
+    ) -> Response:
+        """Send a request and return the response.
 
-        Temporary errors are retried. A request that is not `repeatable` is sent again only if the service had
-        no room for it. Raises CommandError.
+        The response is successful, has a status in `accept`, or comes from a function. Temporary errors are
+        retried. A request that is not `repeatable` is retried only after a 429. Raises CommandError.
         """
-        patience, target = Patience(self._say), self._target(path, query or {})
+        backoff, target = Backoff(self._notify), self._target(path, query or {})
         while True:
-            may_repeat = repeatable and not (isinstance(body, Path) and patience.tries + 1 >= UPLOADS)
+            can_retry = repeatable and not (
+                isinstance(body, Path) and backoff.failures + 1 >= MAX_UPLOAD_ATTEMPTS
+            )
             try:
-                answer = self._once(method, target, body, headers or {})
+                response = self._request_once(method, target, body, headers or {})
             except (OSError, http.client.HTTPException) as error:
-                if may_repeat and self._may_pass(error) and patience.pause(f"{self._way} is not responding"):
+                if (
+                    can_retry
+                    and self._is_retryable(error)
+                    and backoff.pause(f"{self._endpoint} is not responding")
+                ):
                     continue
-                raise self._unreached(error) from error
-            if "ce-type" in answer.headers or answer.status in accept:
-                return answer
-            if answer.status < 400:
-                if "location" in answer.headers or (answer.is_page and not path.startswith("/console")):
-                    raise not_ours(answer, self.url)
-                return answer
-            may = is_temporary(answer) and (may_repeat or answer.status == 429)
-            if not (may and patience.pause(self._reason(answer, path), asked_seconds(answer))):
-                raise self._refusal(answer, path)
+                raise self._unreachable_error(error) from error
+            if "ce-type" in response.headers or response.status in accept:
+                return response
+            if response.status < 400:
+                if "location" in response.headers or (response.is_html and not path.startswith("/console")):
+                    raise wrong_server_error(response, self.url)
+                return response
+            should_retry = is_temporary(response) and (can_retry or response.status == 429)
+            if not (
+                should_retry
+                and backoff.pause(self._retry_reason(response, path), retry_after_seconds(response))
+            ):
+                raise self._response_error(response, path)
 
-    def send(self, event: Mapping[str, Any], *, accept: tuple[int, ...] = ()) -> Answer:
-        """Send an event, with the same id for every attempt. Raises CommandError.
+    def send(self, event: Mapping[str, Any], *, accept: tuple[int, ...] = ()) -> Response:
+        """Send an event, with the same ID in every attempt. Raises CommandError.
 
-        A call that waits for its answer is not repeated: the function may have run.
+        A synchronous invocation is not retried, because the function may have run.
         """
-        return self.ask(
+        return self.request(
             "POST",
             "/events",
             json.dumps(event).encode(),
-            headers={"Content-Type": EVENT},
+            headers={"Content-Type": CLOUDEVENT_MEDIA_TYPE},
             accept=accept,
-            repeatable=event["type"] != CALL,
+            repeatable=event["type"] != SYNC_INVOKE_TYPE,
         )
 
-    def lines(self, path: str, **query: object) -> Iterator[tuple[str, str, str]]:
+    def stream_events(self, path: str, **query: object) -> Iterator[tuple[str, str, str]]:
         """Yield name, data and id of each event of a stream. An interrupted stream is resumed.
 
         An event without a name is a keep-alive. Raises CommandError.
         """
-        last, patience = "", None
+        last_id, backoff = "", None
         while True:
-            began, why, seconds = time.monotonic(), f"{self._way} is not responding", None
+            began, reason, seconds = time.monotonic(), f"{self._endpoint} is not responding", None
             try:
-                for name, data, id_ in self._stream(path, query, last):
+                for name, data, id_ in self._stream(path, query, last_id):
                     if name == "error":
                         raise CommandError(json.loads(data)["error"], Exit.UNREACHED)
                     if name:
-                        last, patience = id_ or last, None
-                    yield name, data, last
+                        last_id, backoff = id_ or last_id, None
+                    yield name, data, last_id
                     if name == "end":
                         return
-                broken = self._unreached(http.client.IncompleteRead(b""))
-            except _Later as later:
-                broken = refusal(later.answer, path)
-                why, seconds = self._reason(later.answer, path), asked_seconds(later.answer)
+                failure = self._unreachable_error(http.client.IncompleteRead(b""))
+            except _StreamUnavailable as rejection:
+                failure = error_from_response(rejection.answer, path)
+                reason, seconds = (
+                    self._retry_reason(rejection.answer, path),
+                    retry_after_seconds(rejection.answer),
+                )
             except (OSError, http.client.HTTPException) as error:
-                broken = self._unreached(error)
-                if not self._may_pass(error):
-                    raise broken from error
-            if patience is None or time.monotonic() - began > ALIVE_SECONDS:
-                patience = Patience(self._say)
-            if not patience.pause(why, seconds):
-                raise broken
+                failure = self._unreachable_error(error)
+                if not self._is_retryable(error):
+                    raise failure from error
+            if backoff is None or time.monotonic() - began > HEALTHY_STREAM_SECONDS:
+                backoff = Backoff(self._notify)
+            if not backoff.pause(reason, seconds):
+                raise failure
 
     def version(self) -> str:
-        """Return the service's version; empty if it does not tell it at once."""
+        """Return the control plane's version; empty if it does not respond promptly."""
         try:
-            answer = self._once("GET", self._target("/health", {}), None, {}, _VERSION_SECONDS)
+            response = self._request_once(
+                "GET", self._target("/health", {}), None, {}, _VERSION_TIMEOUT_SECONDS
+            )
         except (OSError, http.client.HTTPException):
             return ""
-        return str(answer.field("version") or "")
+        return str(response.field("version") or "")
 
-    def _stream(self, path: str, query: Mapping[str, object], last: str) -> Iterator[tuple[str, str, str]]:
-        headers = {"Accept": _STREAM, **({"Last-Event-ID": last} if last else {})}
-        with contextlib.closing(self._way.connection(_ANSWER_SECONDS)) as connection:
+    def _stream(self, path: str, query: Mapping[str, object], last_id: str) -> Iterator[tuple[str, str, str]]:
+        headers = {"Accept": _EVENT_STREAM_MEDIA_TYPE, **({"Last-Event-ID": last_id} if last_id else {})}
+        with contextlib.closing(self._endpoint.connection(_RESPONSE_TIMEOUT_SECONDS)) as connection:
             connection.request("GET", target := self._target(path, query), headers=self._headers(headers))
             response = connection.getresponse()
-            self._has_answered = True
-            if response.status == 200 and _STREAM in response.getheader("content-type", _STREAM):
-                yield from _events(response)
+            self._has_responded = True
+            if response.status == 200 and _EVENT_STREAM_MEDIA_TYPE in response.getheader(
+                "content-type", _EVENT_STREAM_MEDIA_TYPE
+            ):
+                yield from _parse_event_stream(response)
                 return
-            answer = self._answer(response, "GET", target)
-            if is_temporary(answer):
-                raise _Later(answer)
-            if answer.status == 200 and not answer.is_page:
-                raise answer.unexpected("an event stream")
-            raise not_ours(answer, self.url) if answer.status < 400 else self._refusal(answer, path)
+            buffered = self._read_response(response, "GET", target)
+            if is_temporary(buffered):
+                raise _StreamUnavailable(buffered)
+            if buffered.status == 200 and not buffered.is_html:
+                raise buffered.unexpected_error("an event stream")
+            raise (
+                wrong_server_error(buffered, self.url)
+                if buffered.status < 400
+                else self._response_error(buffered, path)
+            )
 
-    def _once(
+    def _request_once(
         self,
         method: str,
         target: str,
         body: bytes | Path | None,
         headers: Mapping[str, str],
-        seconds: int = _ANSWER_SECONDS,
-    ) -> Answer:
+        timeout: int = _RESPONSE_TIMEOUT_SECONDS,
+    ) -> Response:
         with contextlib.ExitStack() as stack:
-            connection = stack.enter_context(contextlib.closing(self._way.connection(seconds)))
+            connection = stack.enter_context(contextlib.closing(self._endpoint.connection(timeout)))
             content = stack.enter_context(body.open("rb")) if isinstance(body, Path) else body
             length = {"Content-Length": str(body.stat().st_size)} if isinstance(body, Path) else {}
-            connection.connect()  # by itself: a connection that is reset before it is there has no answer
+            connection.connect()  # Connect separately: a reset during the connect has no response to read.
             try:
                 connection.request(method, target, content, self._headers({**headers, **length}))
-            except _BROKEN as error:
-                # A proxy may refuse a long body before it has all of it (RFC 9110, 15.5.14).
+            except _CONNECTION_ERRORS as error:
+                # A proxy may reject a large body before it has received all of it (RFC 9110, 15.5.14).
                 with contextlib.suppress(OSError, http.client.HTTPException):
-                    return self._answer(connection.getresponse(), method, target)
+                    return self._read_response(connection.getresponse(), method, target)
                 raise error
-            answer = self._answer(connection.getresponse(), method, target)
-            self._has_answered = True
-            return answer
+            response = self._read_response(connection.getresponse(), method, target)
+            self._has_responded = True
+            return response
 
-    def _answer(self, response: http.client.HTTPResponse, method: str, target: str) -> Answer:
+    def _read_response(self, response: http.client.HTTPResponse, method: str, target: str) -> Response:
         headers = {name.lower(): value for name, value in response.getheaders()}
         url = urljoin(self.url, target.partition("?")[0])
-        return Answer(response.status, headers, response.read(), f"{method} {url}")
+        return Response(response.status, headers, response.read(), f"{method} {url}")
 
-    def _refusal(self, answer: Answer, path: str) -> CommandError:
-        """Return the error for a response, with both versions if that may be why."""
-        error = refusal(answer, path)
-        error.message = _UNKNOWN.sub(lambda found: found[0] + self._meant(found[1]), error.message)
-        note = other_version(self.version()) if answer.is_not_understood else ""
+    def _response_error(self, response: Response, path: str) -> CommandError:
+        """Return the error for a response. It mentions a version mismatch if that may be the cause."""
+        error = error_from_response(response, path)
+        error.message = _UNKNOWN_FUNCTION.sub(
+            lambda match: match[0] + self._suggest_name(match[1]), error.message
+        )
+        note = version_mismatch(self.version()) if response.is_unsupported else ""
         return CommandError(f"{error.message}\n  {note}", error.status, error.hint) if note else error
 
-    def _meant(self, name: str) -> str:
-        """Return the function whose name is most like one that there is not; empty: none is."""
+    def _suggest_name(self, name: str) -> str:
+        """Return a "did you mean" hint for an unknown function name; empty if none is similar."""
         target = self._target("/functions", {"third_party_id": name.partition("/")[0], "limit": 100})
         try:
-            page = self._once("GET", target, None, {}).json()
-            known = [name_of(one) for one in page["functions"]]
+            page = self._request_once("GET", target, None, {}).json()
+            names = [name_of(function) for function in page["functions"]]
         except (OSError, http.client.HTTPException, TypeError, CommandError):
             return ""
-        near = get_close_matches(name, [other for other in known if other != name], 1, cutoff=0.8)
-        return f" (did you mean {near[0]}?)" if near else ""
+        matches = get_close_matches(name, [other for other in names if other != name], 1, cutoff=0.8)
+        return f" (did you mean {matches[0]}?)" if matches else ""
 
-    def _may_pass(self, error: Exception) -> bool:
-        """Return whether a further try may succeed. A tunnel that is started again refuses for a moment."""
-        is_known = self._has_answered or self._tunnel is not None
+    def _is_retryable(self, error: Exception) -> bool:
+        """Return whether a retry may succeed. A restarting tunnel briefly refuses connections."""
+        is_server_known = self._has_responded or self._tunnel is not None
         return not str(error).startswith("Tunnel connection failed: 4") and (
-            is_known or not isinstance(error, NOBODY)
+            is_server_known or not isinstance(error, NO_SERVER_ERRORS)
         )
 
-    def _reason(self, answer: Answer, path: str) -> str:
-        """Return why an answer is not one yet, in one line."""
-        if is_away(answer):
-            return f"{self._way} is not responding"
-        return refusal(answer, path).message.partition("\n")[0]
+    def _retry_reason(self, response: Response, path: str) -> str:
+        """Return a one-line reason for retrying after a response."""
+        if is_gateway_error(response):
+            return f"{self._endpoint} is not responding"
+        return error_from_response(response, path).message.partition("\n")[0]
 
     def _target(self, path: str, query: Mapping[str, object]) -> str:
-        said = {name: value for name, value in query.items() if value not in (None, "", False)}
-        return self._way.target(urlsplit(self.url).path + path + (f"?{urlencode(said)}" if said else ""))
+        parameters = {name: value for name, value in query.items() if value not in (None, "", False)}
+        return self._endpoint.target(
+            urlsplit(self.url).path + path + (f"?{urlencode(parameters)}" if parameters else "")
+        )
 
     def _headers(self, headers: Mapping[str, str]) -> dict[str, str]:
         token = {"Authorization": f"Bearer {self.settings.token}"} if self.settings.token else {}
-        return {**self._way.request_headers, **headers, **token}
+        return {**self._endpoint.request_headers, **headers, **token}
 
-    def _unreached(self, error: Exception) -> CommandError:
-        why = error or type(error).__name__
-        return NotReached(f"{self._way} is not responding: {why}")
-
-
-class _Later(Exception):
-    """A stream is refused for now."""
-
-    def __init__(self, answer: Answer) -> None:
-        super().__init__(answer.status)
-        self.answer = answer
+    def _unreachable_error(self, error: Exception) -> CommandError:
+        reason = error or type(error).__name__
+        return UnreachableError(f"{self._endpoint} is not responding: {reason}")
 
 
-def service_of(given: Namespace) -> Service:
-    """Return the service configured by flags, variables and files. Raises CommandError."""
-    return Service(settings_of(given), Output(quiet=given.quiet).say)
+class _StreamUnavailable(Exception):
+    """A stream is temporarily unavailable."""
+
+    def __init__(self, response: Response) -> None:
+        super().__init__(response.status)
+        self.answer = response
 
 
-def settings_of(given: Namespace) -> Settings:
+def connect_service(args: Namespace) -> Service:
+    """Return a client configured by flags, variables and files. Raises CommandError."""
+    return Service(settings_from_args(args), Output(quiet=args.quiet).info)
+
+
+def settings_from_args(args: Namespace) -> Settings:
     """Return the settings of a command. Raises CommandError."""
-    return find({"server": given.server, "context": given.context}, os.environ, Path.cwd())
+    return resolve_settings({"server": args.server, "context": args.context}, os.environ, Path.cwd())
 
 
-def event(kind: str, data: Any, *, id: str = "", subject: str = "", **extensions: object) -> dict[str, Any]:
+def build_event(
+    kind: str, data: Any, *, id: str = "", subject: str = "", **extensions: object
+) -> dict[str, Any]:
     """Return a structured event with the current time."""
     return {
         "specversion": "1.0",
@@ -330,17 +358,17 @@ def event(kind: str, data: Any, *, id: str = "", subject: str = "", **extensions
     }
 
 
-def path_of(*parts: object) -> str:
+def build_path(*parts: object) -> str:
     """Return a path of quoted parts."""
     return "".join(f"/{quote(str(part), safe='')}" for part in parts)
 
 
 def function_path(name: str, *parts: object) -> str:
     """Return the path of a function, or of a part of it."""
-    return path_of("functions", *name.split("/"), *parts)
+    return build_path("functions", *name.split("/"), *parts)
 
 
-def _events(response: http.client.HTTPResponse) -> Iterator[tuple[str, str, str]]:
+def _parse_event_stream(response: http.client.HTTPResponse) -> Iterator[tuple[str, str, str]]:
     """Yield the events of a stream (HTML Standard, 9.2.6)."""
     name, id_ = "", ""
     data: list[str] = []

@@ -1,4 +1,4 @@
-"""Kubernetes' API, with the rights of the person who runs the command: the service may not read Secrets."""
+"""Accesses the Kubernetes API as the user, because the control plane cannot read Secrets."""
 
 import http.client
 import json
@@ -10,33 +10,33 @@ from pathlib import Path
 from typing import Any, Final, Literal
 
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.proxies import Way
+from kn_lambda.proxies import Endpoint
 
 Verb = Literal["get", "create", "replace", "delete"]
 
 _METHODS: Final = {"get": "GET", "create": "POST", "replace": "PUT", "delete": "DELETE"}
-_REFUSED: Final = re.compile(r"Error from server \((\w+)\)")
-_SECONDS: Final = 30
+_SERVER_ERROR: Final = re.compile(r"Error from server \((\w+)\)")
+_TIMEOUT_SECONDS: Final = 30
 
 
 class Conflict(Exception):
-    """Somebody else has changed the object meanwhile."""
+    """The object was modified concurrently."""
 
 
 class Cluster:
-    """The cluster of a service. A local platform is asked directly, others by kubectl."""
+    """A control plane's cluster. A local platform is accessed directly, others through kubectl."""
 
-    def __init__(self, place: Mapping[str, str]) -> None:
-        """`place` has `api` and `kubeconfig` of a local platform, or a `context` of the user's kubeconfig."""
-        self._place = place
+    def __init__(self, location: Mapping[str, str]) -> None:
+        """`location` has a local platform's `api` and `kubeconfig`, or a kubeconfig `context`."""
+        self._location = location
 
     def __str__(self) -> str:
-        """How a person names it."""
-        if "api" in self._place:
+        """Describe the cluster for messages."""
+        if "api" in self._location:
             return "on the local platform"
-        return f"in the cluster {self._place.get('context') or 'of the current kubeconfig context'}"
+        return f"in the cluster {self._location.get('context') or 'of the current kubeconfig context'}"
 
-    def ask(
+    def request(
         self, verb: Verb, path: str, document: Mapping[str, Any] | None = None, *, timeout: int | None = None
     ) -> Any:
         """Return the object at a path; None if there is none. Raises Conflict and CommandError.
@@ -44,7 +44,7 @@ class Cluster:
         Without a `timeout` in seconds, kubectl may wait for the user to sign in.
         """
         body = b"" if document is None else json.dumps(document).encode()
-        reason, said = (self._directly if "api" in self._place else self._by_kubectl)(
+        reason, text = (self._request_directly if "api" in self._location else self._request_with_kubectl)(
             verb, path, body, timeout
         )
         if reason == "NotFound" and verb == "get":
@@ -52,38 +52,40 @@ class Cluster:
         if reason in ("Conflict", "AlreadyExists"):
             raise Conflict
         if reason:
-            raise CommandError(f"the cluster rejected the request: {said}", Exit.UNREACHED)
-        return json.loads(said)
+            raise CommandError(f"the cluster rejected the request: {text}", Exit.UNREACHED)
+        return json.loads(text)
 
-    def _by_kubectl(self, verb: Verb, path: str, body: bytes, timeout: int | None) -> tuple[str, str]:
-        """Return the reason of a refusal, empty if there is none, and what was said."""
+    def _request_with_kubectl(
+        self, verb: Verb, path: str, body: bytes, timeout: int | None
+    ) -> tuple[str, str]:
+        """Return the failure reason, which is empty on success, and the output."""
         if not shutil.which("kubectl"):
             raise CommandError("kubectl is not installed; it is required to manage Secrets", Exit.UNREACHED)
-        where = [f"--context={self._place['context']}"] if self._place.get("context") else []
-        # The body goes by the standard input: others can read the arguments of programs.
-        command = ["kubectl", *where, verb, "--raw", path, *(["-f", "-"] if body else [])]
+        context_flags = [f"--context={self._location['context']}"] if self._location.get("context") else []
+        # Pass the body on standard input, because other users can read process arguments.
+        command = ["kubectl", *context_flags, verb, "--raw", path, *(["-f", "-"] if body else [])]
         try:
-            done = subprocess.run(command, input=body, capture_output=True, check=False, timeout=timeout)
+            result = subprocess.run(command, input=body, capture_output=True, check=False, timeout=timeout)
         except subprocess.TimeoutExpired as error:
             raise CommandError(f"the cluster did not respond within {timeout} s", Exit.UNREACHED) from error
-        if not done.returncode:
-            return "", done.stdout.decode()
-        said = done.stderr.decode(errors="replace").strip()
-        refused = _REFUSED.search(said)
-        return refused[1] if refused else "Failed", said
+        if not result.returncode:
+            return "", result.stdout.decode()
+        stderr = result.stderr.decode(errors="replace").strip()
+        match = _SERVER_ERROR.search(stderr)
+        return match[1] if match else "Failed", stderr
 
-    def _directly(self, verb: Verb, path: str, body: bytes, timeout: int | None) -> tuple[str, str]:
+    def _request_directly(self, verb: Verb, path: str, body: bytes, timeout: int | None) -> tuple[str, str]:
         try:
-            user = json.loads(Path(self._place["kubeconfig"]).read_text())["users"][0]["user"]
-            connection = Way.to(self._place["api"]).connection(timeout or _SECONDS)
+            user = json.loads(Path(self._location["kubeconfig"]).read_text())["users"][0]["user"]
+            connection = Endpoint.for_url(self._location["api"]).connection(timeout or _TIMEOUT_SECONDS)
             headers = {"Authorization": f"Bearer {user['token']}", "Content-Type": "application/json"}
             connection.request(_METHODS[verb], path, body or None, headers)
             response = connection.getresponse()
-            said = response.read().decode()
+            text = response.read().decode()
             connection.close()
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise CommandError(f"the cluster is not responding: {error}", Exit.UNREACHED) from error
         if response.status < 400:
-            return "", said
-        refused = json.loads(said)
-        return refused.get("reason") or "Failed", str(refused.get("message"))
+            return "", text
+        status = json.loads(text)
+        return status.get("reason") or "Failed", str(status.get("message"))

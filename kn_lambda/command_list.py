@@ -17,7 +17,7 @@ COMMANDS = {
     "build cancel": ("cancel a build", "build:cancel"),
     "build retry": ("retry a build", "build:retry"),
     "ls": ("list functions", "functions:list_functions"),
-    "describe": ("show a function's status and configuration", "functions:get"),
+    "describe": ("show a function's status and configuration", "functions:describe"),
     "history": ("list a function's revisions and the events that created them", "functions:history"),
     "events": ("list a function's events and their results", "functions:events"),
     "rollback": ("roll back a function's code and configuration to an earlier revision", "changes:rollback"),
@@ -45,7 +45,7 @@ COMMANDS = {
     "secret ls": ("list a function's secret keys, without their values", "secret:list_keys"),
     "secret rm": ("delete a secret", "secret:remove"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
-    "dlq ls": ("list dead letters", "dead:list_letters"),
+    "dlq ls": ("list dead letters", "dead:list_dead_letters"),
     "dlq show": ("show a dead letter", "dead:show"),
     "dlq replay": ("replay dead letters", "dead:replay"),
     "dlq purge": ("delete dead letters", "dead:purge"),
@@ -91,14 +91,14 @@ FORMER_COMMANDS = ("get", "dead", "dead ls", "dead show", "dead replay", "dead p
 
 def overview(group: str = "") -> str:
     """Return the help of all commands, or of a group."""
-    inside = f"{group} " if group else ""
-    names = [name for name in COMMANDS if name.startswith(inside) and " " not in name[len(inside) :]]
-    listed = "\n".join(f"  {name[len(inside) :]:<12}{COMMANDS[name][0]}" for name in names)
+    prefix = f"{group} " if group else ""
+    names = [name for name in COMMANDS if name.startswith(prefix) and " " not in name[len(prefix) :]]
+    listing = "\n".join(f"  {name[len(prefix) :]:<12}{COMMANDS[name][0]}" for name in names)
     title = "Deploy and operate functions on Kubernetes."
     if group:
         text = COMMANDS[group][0]
         title = f"{text[0].upper()}{text[1:]}."
     return (
-        f"usage: kn-lambda {inside}COMMAND [...]\n\n{title}\n\n{listed}\n\n"
-        f"Run `kn-lambda {inside}COMMAND --help` for details of a command."
+        f"usage: kn-lambda {prefix}COMMAND [...]\n\n{title}\n\n{listing}\n\n"
+        f"Run `kn-lambda {prefix}COMMAND --help` for details of a command."
     )

@@ -1,4 +1,4 @@
-"""Shows how a function or an environment is, as `automation.functions.status` has judged it."""
+"""Presents the status conditions that `automation.functions.status` computes."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -7,31 +7,37 @@ from typing import Any, Final
 from kn_lambda.client import Service
 from kn_lambda.command_list import ALIASES, FORMER_COMMANDS
 from kn_lambda.function_names import folder_of
-from kn_lambda.output import Output, shown
+from kn_lambda.output import Output, sanitize
 
 Json = Mapping[str, Any]
 
 _UNKNOWN_FOLDER: Final = re.compile(r"FOLDER(?= --name (\S+))")
-"""The service cannot know where a function's code is."""
+"""A placeholder in remedies, because the control plane cannot know where the code is."""
 
 
-def status_of(found: Json) -> Json:
-    """Return the status of a function; an earlier service sends none, so it is judged here by its record."""
+def status_of(function: Json) -> Json:
+    """Return a function's status. It is computed here if an older control plane sends none."""
     from automation.functions import status
 
-    told: Json = found.get("status") or status.status_of(found).as_json()
-    return told
+    result: Json = function.get("status") or status.status_of(function).as_json()
+    return result
 
 
-def of_environment(service: Service) -> list[Json]:
-    """Return what is wrong with the environment; an earlier service does not tell."""
+def environment_conditions(service: Service) -> list[Json]:
+    """Return the environment's conditions. Older control planes report none."""
     return list(service.find("/status", 405).get("conditions", ()))
 
 
-def commands(conditions: Iterable[Json]) -> list[str]:
-    """Return the commands that may come next, the likely one first."""
-    found = (use_documented_name(remedy["command"]) for one in conditions for remedy in one["remedies"])
-    return [_UNKNOWN_FOLDER.sub(lambda said: folder_of(said[1]), one) for one in dict.fromkeys(found) if one]
+def remedy_commands(conditions: Iterable[Json]) -> list[str]:
+    """Return the commands that the conditions suggest, most likely first."""
+    suggested = (
+        use_documented_name(remedy["command"]) for condition in conditions for remedy in condition["remedies"]
+    )
+    return [
+        _UNKNOWN_FOLDER.sub(lambda match: folder_of(match[1]), command)
+        for command in dict.fromkeys(suggested)
+        if command
+    ]
 
 
 def use_documented_name(command: str | None) -> str:
@@ -40,18 +46,18 @@ def use_documented_name(command: str | None) -> str:
     return (ALIASES[name] if name in FORMER_COMMANDS else name) + space + arguments
 
 
-def advise(found: Iterable[str], output: Output) -> None:
-    """Say commands that may come next."""
-    for command in found:
-        output.say(f"  next: kn-lambda {shown(command)}")
+def print_next_commands(suggestions: Iterable[str], output: Output) -> None:
+    """Print suggested next commands."""
+    for command in suggestions:
+        output.info(f"  next: kn-lambda {sanitize(command)}")
 
 
-def for_people(conditions: Iterable[Json]) -> list[Json]:
-    """Return the conditions that do not end by themselves."""
-    return [one for one in conditions if one["level"] != "waits"]
+def needing_attention(conditions: Iterable[Json]) -> list[Json]:
+    """Return the conditions that will not resolve without user action."""
+    return [condition for condition in conditions if condition["level"] != "waits"]
 
 
-def lines(one: Json) -> list[str]:
-    """Return a condition's line, and below it a cause that has several."""
-    cause = one["cause"].strip().splitlines()
-    return [one["line"], *(cause if one["place"] and cause[1:] else cause[1:])]
+def format_lines(condition: Json) -> list[str]:
+    """Return a condition's summary line, followed by the remaining lines of its cause."""
+    cause = condition["cause"].strip().splitlines()
+    return [condition["line"], *(cause if condition["place"] and cause[1:] else cause[1:])]

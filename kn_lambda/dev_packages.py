@@ -1,8 +1,8 @@
-"""The packages of a function's project, for `kn-lambda dev`: from its own environment, else installed here.
+"""Provides a function's dependencies for `kn-lambda dev`.
 
-An installation carries out the steps of the Dockerfile that the function's image is built with, in a folder
-of the user's cache instead of `/app`. So the same tool installs the same packages, and the project stays as
-it is.
+The project's own environment is used if it has one. Otherwise the steps of the function's Dockerfile run in a
+cache folder instead of `/app`. The same tool therefore installs the same packages, and the project is not
+modified.
 """
 
 import fcntl
@@ -18,39 +18,39 @@ from typing import Final
 
 from kn_lambda import child_processes
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.monorepo_files import Beside
-from kn_lambda.output import few
+from kn_lambda.monorepo_files import MonorepoDependencies
+from kn_lambda.output import summarize_names
 from kn_lambda.settings import cache_folder
 
-_ENVIRONMENTS: Final = (".venv", "venv")
+_VENV_FOLDERS: Final = (".venv", "venv")
 """Folders in which a project may have its virtual environment."""
-_KEPT_SECONDS: Final = 30 * 24 * 3600
-_INSTALLS: Final = re.compile(r"(?m)^RUN (?!python -m compileall )")
-_START: Final = "ENV HANDLER="
+_CACHE_RETENTION_SECONDS: Final = 30 * 24 * 3600
+_INSTALL_STEP: Final = re.compile(r"(?m)^RUN (?!python -m compileall )")
+_END_OF_INSTALL_STEPS: Final = "ENV HANDLER="
 """The Dockerfile's first instruction that is not about packages."""
-_LISTS: Final = re.compile(
+_DEPENDENCY_FILES: Final = re.compile(
     r"^[^/]+\.txt$|requirements|constraints|\.(?:toml|lock)$|(?:^|/)(?:setup\.(?:py|cfg)|Pipfile|\.npmrc"
     r"|\.yarnrc.*|package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-[^/]*\.yaml)$"
 )
-"""Files that may name packages."""
+"""Matches files that may declare dependencies."""
 
 
-def own_python(folders: Iterable[Path]) -> Path | None:
+def find_venv_python(folders: Iterable[Path]) -> Path | None:
     """Return the interpreter of the first virtual environment in these folders, if there is one."""
-    pythons = (folder / name / "bin" / "python" for folder in folders for name in _ENVIRONMENTS)
+    pythons = (folder / name / "bin" / "python" for folder in folders for name in _VENV_FOLDERS)
     return next((path for path in pythons if path.exists()), None)
 
 
-def refuse_uninstalled(folder: Path, around: Beside, way: str) -> None:
-    """Raise CommandError if the function needs packages beside its folder: their own tool installs those."""
-    if around.installed:
-        names = few([os.path.relpath(each, folder) for each in around.installed])
+def reject_uninstalled_workspace(folder: Path, dependencies: MonorepoDependencies, install_hint: str) -> None:
+    """Raise CommandError if the function needs workspace packages, which only their tool installs."""
+    if dependencies.installed:
+        names = summarize_names([os.path.relpath(path, folder) for path in dependencies.installed])
         raise CommandError(
-            f"{folder.name} depends on {names}; first install its packages with {way}", Exit.MISUSED
+            f"{folder.name} depends on {names}; first install its packages with {install_hint}", Exit.MISUSED
         )
 
 
-def installed(
+def install_packages(
     folder: Path,
     files: Mapping[str, Path],
     build: Mapping[str, bytes],
@@ -58,31 +58,33 @@ def installed(
     interpreter: str,
     report: Callable[[str], None],
 ) -> Path | None:
-    """Return the folder that stands for `/app`, with the project's packages; None if it lists none.
+    """Install the project's packages and return the stand-in for `/app`; None if it has none.
 
-    `build` are the generated files of the image's build. Raises CommandError with the words of the tool that
-    failed.
+    `build` contains the generated files of the image build. Raises CommandError with the output of the tool
+    that failed.
     """
-    steps = build["Dockerfile"].decode().partition(_START)[0]
-    if not _INSTALLS.search(steps):
+    steps = build["Dockerfile"].decode().partition(_END_OF_INSTALL_STEPS)[0]
+    if not _INSTALL_STEP.search(steps):
         return None
     version = child_processes.run([interpreter, "--version"], folder)
-    lists = [(path, files[path].read_bytes()) for path in sorted(files) if _LISTS.search(path)]
-    of_folder = cache_folder(os.environ) / "packages" / f"{folder.name}-{_digest(folder)}"
-    app = of_folder / _digest((steps, version, lists))
-    of_folder.mkdir(parents=True, exist_ok=True)
-    with (of_folder / "lock").open("w") as lock:
+    dependency_files = [
+        (path, files[path].read_bytes()) for path in sorted(files) if _DEPENDENCY_FILES.search(path)
+    ]
+    project_cache = cache_folder(os.environ) / "packages" / f"{folder.name}-{_digest(folder)}"
+    app = project_cache / _digest((steps, version, dependency_files))
+    project_cache.mkdir(parents=True, exist_ok=True)
+    with (project_cache / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (app / "done").exists():
-            _remove_unused(of_folder)
+            _remove_unused(project_cache)
             report(f"installing the packages of {folder.name}")
             shutil.rmtree(app, ignore_errors=True)
             context = app / "context"
-            _prepare(context, files, build, wrapper)
-            _carry_out(steps, context, app, interpreter)
+            _create_build_context(context, files, build, wrapper)
+            _run_dockerfile_steps(steps, context, app, interpreter)
             shutil.rmtree(context)
         (app / "done").touch()
-        _link(folder, app / "code")
+        _link_project_files(folder, app / "code")
     return app
 
 
@@ -91,14 +93,15 @@ def _digest(value: object) -> str:
 
 
 def _remove_unused(folder: Path) -> None:
-    """Remove packages of earlier states that were not used for a long time."""
-    for done in folder.glob("*/done"):
-        if done.stat().st_mtime < time.time() - _KEPT_SECONDS:
-            shutil.rmtree(done.parent, ignore_errors=True)
+    """Remove cached installations that have not been used for a long time."""
+    for marker in folder.glob("*/done"):
+        if marker.stat().st_mtime < time.time() - _CACHE_RETENTION_SECONDS:
+            shutil.rmtree(marker.parent, ignore_errors=True)
 
 
-def _prepare(context: Path, files: Mapping[str, Path], build: Mapping[str, bytes], wrapper: Path) -> None:
-    """Make the folder that the build copies from."""
+def _create_build_context(
+    context: Path, files: Mapping[str, Path], build: Mapping[str, bytes], wrapper: Path
+) -> None:
     for name, path in files.items():
         (context / "code" / name).parent.mkdir(parents=True, exist_ok=True)
         (context / "code" / name).symlink_to(path)
@@ -108,32 +111,32 @@ def _prepare(context: Path, files: Mapping[str, Path], build: Mapping[str, bytes
     (context / "wrapper").symlink_to(wrapper)
 
 
-def _carry_out(steps: str, context: Path, app: Path, interpreter: str) -> None:
-    """Carry out a Dockerfile's instructions. `python` is the interpreter, whatever its name is here."""
-    place = app
-    # Links in what pnpm installs by default would have to be followed, and node is told not to.
+def _run_dockerfile_steps(steps: str, context: Path, app: Path, interpreter: str) -> None:
+    """Run a Dockerfile's instructions locally. `python` is mapped to `interpreter`."""
+    workdir = app
+    # pnpm's default layout needs symlinks to be resolved, but node runs with --preserve-symlinks.
     environment = {**os.environ, "npm_config_node_linker": "hoisted", "pnpm_config_node_linker": "hoisted"}
     for line in steps.splitlines():
         instruction, _, rest = line.partition(" ")
         if instruction == "WORKDIR":
-            place = app / Path(rest).relative_to("/app")
-            place.mkdir(parents=True, exist_ok=True)
+            workdir = app / Path(rest).relative_to("/app")
+            workdir.mkdir(parents=True, exist_ok=True)
         elif instruction == "ENV":
-            environment |= dict(each.split("=", 1) for each in shlex.split(rest))
+            environment |= dict(assignment.split("=", 1) for assignment in shlex.split(rest))
         elif instruction == "COPY":
             *names, target = rest.split()
             for name in names:
                 if (context / name).is_dir():
-                    shutil.copytree(context / name, place / target, dirs_exist_ok=True)
+                    shutil.copytree(context / name, workdir / target, dirs_exist_ok=True)
                 else:
-                    shutil.copy(context / name, place / target)
+                    shutil.copy(context / name, workdir / target)
         elif instruction == "RUN":
             script = f'python() {{ "$0" "$@"; }}; {rest}'
-            child_processes.run(["sh", "-c", script, interpreter], place, environment)
+            child_processes.run(["sh", "-c", script, interpreter], workdir, environment)
 
 
-def _link(folder: Path, code: Path) -> None:
-    """Replace copies of the project's files by links: packages may lead to them, and they change."""
+def _link_project_files(folder: Path, code: Path) -> None:
+    """Replace copies of the project's files with symlinks, so that packages see later edits."""
     for path in folder.iterdir():
         copy = code / path.name
         if not copy.is_symlink():

@@ -1,4 +1,4 @@
-"""A folder's function as a process on this machine: compiled if need be, served by its image's wrapper."""
+"""Runs a folder's function as a local process, with the same runtime wrapper as its image."""
 
 import contextlib
 import json
@@ -34,117 +34,128 @@ from automation.source.language_versions import Toolchain
 from components.manifests.function import WEB, health_path
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
-from kn_lambda.dev_packages import installed, own_python, refuse_uninstalled
+from kn_lambda.dev_packages import find_venv_python, install_packages, reject_uninstalled_workspace
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_yaml import manifest_of, variables_of
-from kn_lambda.gitignore import MODULES, up_to_top
-from kn_lambda.monorepo_files import beside, joined
+from kn_lambda.function_yaml import read_manifest, variables_of
+from kn_lambda.gitignore import MODULES, folders_up_to_root
+from kn_lambda.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.output import Output
-from kn_lambda.project_files import contents_of, files_of, outdated
+from kn_lambda.project_files import collect_contents, list_files, stale_build_warning
 
-LOCAL: Final = "127.0.0.1"
-_START_SECONDS: Final = 20
-_MADE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
-"""A Dockerfile with a stage that makes the code: what it installs, its last command, and the other stage."""
+LOCALHOST: Final = "127.0.0.1"
+_STARTUP_TIMEOUT_SECONDS: Final = 20
+_MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
+"""Captures the build stage's setup, its last command, and the final stage."""
 _COMPILER: Final = "compiler"
 
 Installer = Callable[[str], Path | None]
-"""Carries out a stage's installations; returns the folder that stands for `/app`, if there were any."""
+"""Runs a stage's install steps. Returns the stand-in for `/app`, or None if there are none."""
 
 
-class Served(NamedTuple):
+class RunningFunction(NamedTuple):
     """A function that was started."""
 
     process: "subprocess.Popen[bytes]"
     handler: str
-    """As its wrapper is told."""
+    """The value of the wrapper's HANDLER variable."""
 
 
 @contextlib.contextmanager
-def serving(
-    folder: Path, place: Path, port: int, named: str, output: Output, variables: Mapping[str, str]
-) -> Iterator[Served]:
-    """Run the function, and print what it says. Raises CommandError if its code is invalid.
+def serve(
+    folder: Path,
+    work_dir: Path,
+    port: int,
+    explicit_handler: str,
+    output: Output,
+    variables: Mapping[str, str],
+) -> Iterator[RunningFunction]:
+    """Run the function and print its output. Raises CommandError if its code is invalid.
 
-    `place` is a folder for what is made; `named` is the handler if it is known. `variables` are added to
-    those of the specification.
+    `work_dir` holds generated files. `explicit_handler` is the handler, if specified. `variables` are added
+    to those in the spec.
     """
-    spec = spec_of(folder)
-    command, handler, new = _program(folder, place, handler_of(spec, named), output.say)
+    spec = read_spec(folder)
+    command, handler, defaults = _prepare_command(
+        folder, work_dir, resolve_handler(spec, explicit_handler), output.info
+    )
 
-    if _says_http(spec):
+    if _is_http_function(spec):
         handler = WEB + handler.removeprefix(WEB)
-    told = {
-        **_variables(spec, new),
+    env = {
+        **_spec_variables(spec, defaults),
         "TIMEOUT_SECONDS": str(spec.get("timeoutSeconds") or ""),
         "FUNCTION_NAME": folder.name,
         "FUNCTION_NAMESPACE": "dev",
         "FUNCTION_EXTRA_HOSTS": "*",  # tunnels and local proxies send hosts of their own
         "HANDLER": handler,
-        "HOST": LOCAL,
+        "HOST": LOCALHOST,
         "PORT": str(port),
         "PYTHONUNBUFFERED": "1",
         "PYTHONDONTWRITEBYTECODE": "1",
         **variables,
     }
-    with child_processes.started(command, {**os.environ, **told}, _start(folder, place)) as process:
-        telling = (process, output, str(place / "code"), str(folder))
-        thread = threading.Thread(target=_tell, args=telling, daemon=True)
+    with child_processes.start(
+        command, {**os.environ, **env}, _working_directory(folder, work_dir)
+    ) as process:
+        forward_args = (process, output, str(work_dir / "code"), str(folder))
+        thread = threading.Thread(target=_forward_output, args=forward_args, daemon=True)
         thread.start()
-        yield Served(process, handler)
+        yield RunningFunction(process, handler)
     thread.join()
 
 
-def _says_http(spec: Mapping[str, Any]) -> bool:
-    """Return whether a specification has its handler answer requests. Raises CommandError."""
+def _is_http_function(spec: Mapping[str, Any]) -> bool:
+    """Return whether the spec declares an HTTP handler. Raises CommandError."""
     fields = Fields(spec, [], "spec")
-    said = http_settings(fields)
+    enabled = http_settings(fields)
     if fields.problems:
         raise CommandError("\n".join(map(str, fields.problems)), Exit.MISUSED)
-    return bool(said)
+    return bool(enabled)
 
 
-def _start(folder: Path, place: Path) -> Path:
-    """Return the folder to start in, from which variables such as NODE_OPTIONS name files and packages.
+def _working_directory(folder: Path, work_dir: Path) -> Path:
+    """Return the working directory, against which variables such as NODE_OPTIONS resolve.
 
-    It is the project's, or the one with its files and the packages that were installed for it.
+    It is the project folder, or the folder with the project's files and installed packages.
     """
-    if (place / MODULES).exists():
-        return (place / MODULES).resolve().parent
-    return place / "code" if (place / "code").exists() else folder
+    if (work_dir / MODULES).exists():
+        return (work_dir / MODULES).resolve().parent
+    return work_dir / "code" if (work_dir / "code").exists() else folder
 
 
-def spec_of(folder: Path) -> dict[str, Any]:
+def read_spec(folder: Path) -> dict[str, Any]:
     """Return the specification in function.yaml. Raises CommandError."""
-    return manifest_of(folder).get("spec") or {}
+    return read_manifest(folder).get("spec") or {}
 
 
-def handler_of(spec: Mapping[str, Any], named: str) -> str:
-    """Return the handler that is named, in the command or in the specification, if any."""
-    return named or (spec.get("runtime") or {}).get("handler") or ""
+def resolve_handler(spec: Mapping[str, Any], explicit_handler: str) -> str:
+    """Return the handler from the command line or the spec; empty if neither has one."""
+    return explicit_handler or (spec.get("runtime") or {}).get("handler") or ""
 
 
-def is_ready(served: Served, port: int) -> bool:
+def wait_until_ready(function: RunningFunction, port: int) -> bool:
     """Wait until the function listens. Return False if it ended before."""
-    deadline = time.monotonic() + _START_SECONDS
-    while served.process.poll() is None and time.monotonic() < deadline:
+    deadline = time.monotonic() + _STARTUP_TIMEOUT_SECONDS
+    while function.process.poll() is None and time.monotonic() < deadline:
         try:
-            with urllib.request.urlopen(f"http://{LOCAL}:{port}{health_path(served.handler)}", timeout=1):
+            with urllib.request.urlopen(
+                f"http://{LOCALHOST}:{port}{health_path(function.handler)}", timeout=1
+            ):
                 return True
         except OSError:
             time.sleep(0.05)
     return False
 
 
-def call(port: int, data: Any, *, as_event: bool = False) -> dict[str, Any]:
-    """Call the function, and return its response, with a `result` or an `error`.
+def invoke_local(port: int, data: Any, *, as_event: bool = False) -> dict[str, Any]:
+    """Invoke the function and return its response, which has a `result` or an `error`.
 
-    A web function needs the call `as_event`: it would take any other for a request.
+    An HTTP function needs `as_event`, or it treats the invocation as a plain request.
     """
     is_json = not isinstance(data, bytes)
     event = {"ce-specversion": "1.0", "ce-id": str(uuid.uuid4()), "ce-source": "kn-lambda", "ce-type": "call"}
     request = urllib.request.Request(
-        f"http://{LOCAL}:{port}/",
+        f"http://{LOCALHOST}:{port}/",
         json.dumps(data).encode() if is_json else data,
         {
             "Content-Type": "application/json" if is_json else "application/octet-stream",
@@ -153,29 +164,27 @@ def call(port: int, data: Any, *, as_event: bool = False) -> dict[str, Any]:
     )
     try:
         with urllib.request.urlopen(request) as response:  # noqa: S310
-            answer: dict[str, Any] = json.load(response)
+            body: dict[str, Any] = json.load(response)
     except urllib.error.HTTPError as error:
-        answer = json.load(error)
-    return answer
+        body = json.load(error)
+    return body
 
 
-def _program(
-    folder: Path, place: Path, named: str, report: Callable[[str], None]
+def _prepare_command(
+    folder: Path, work_dir: Path, explicit_handler: str, report: Callable[[str], None]
 ) -> tuple[list[str], str, Configuration]:
-    """Return the command that serves the folder, the handler's name and how a new function begins.
+    """Prepare the function, and return its command, handler and default configuration.
 
-    Raises CommandError.
-
-    `place` is a folder for what is made; `named` is the handler, if it is known. `report` is told what takes
-    long.
+    `work_dir` holds generated files. `explicit_handler` is the handler, if specified. `report` receives
+    progress messages for slow steps. Raises CommandError.
     """
-    files = files_of(folder, named)
+    files = list_files(folder, explicit_handler)
 
     code = in_memory({name: path.read_bytes() for name, path in files.items()})
-    around = beside(folder, files.values())
+    dependencies = find_dependencies(folder, files.values())
     try:
-        detected = languages.detect(code, None, named)
-        called = detected.name_for_wrapper(code)
+        detected = languages.detect(code, None, explicit_handler)
+        handler_name = detected.name_for_wrapper(code)
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
             raise CommandError(
@@ -183,51 +192,61 @@ def _program(
                 f"engine: docker build {shlex.quote(str(folder))}",
                 Exit.MISUSED,
             )
-        makers: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
-        makers = {languages.GO.name: go.generate_files, languages.NODEJS.name: nodejs.generate_files}
-        # Other than slim images, this machine may have what packages from repositories need.
+        generators: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
+        generators = {languages.GO.name: go.generate_files, languages.NODEJS.name: nodejs.generate_files}
+        # Unlike a slim image, this machine may have the tools that packages from repositories need.
         image = language_versions.IMAGES[language].removesuffix("-slim")
         if detected.language is languages.NODEJS:
             image = f"node:{child_processes.run(['node', '--version'], folder).removeprefix('v')}"
         tools = Toolchain(base_image=image, run_image=language_versions.IMAGES["alpine"])
-        entry, own = detected.entry, code
-        if around.is_needed and detected.language is languages.GO:
-            files = joined(folder, contents_of(folder, named), around, place).files
+        entry, function_code = detected.entry, code
+        if dependencies.is_needed and detected.language is languages.GO:
+            files = merge_contents(
+                folder, collect_contents(folder, explicit_handler), dependencies, work_dir
+            ).files
             code = in_memory({name: path.read_bytes() for name, path in files.items()})
             entry = f"{monorepos.function_folder(code)}/{entry}"
         elif detected.language is languages.GO and languages.GO.manifest not in code:  # as builds do
-            (place / "go.mod").write_bytes(go.GO_MOD)
-            files, code = {**files, "go.mod": place / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
-        handler, build = makers.get(language, python.generate_files)(code, tools, entry, called)
+            (work_dir / "go.mod").write_bytes(go.GO_MOD)
+            files, code = {**files, "go.mod": work_dir / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
+        handler, build = generators.get(language, python.generate_files)(code, tools, entry, handler_name)
     except (languages.UnknownLanguage, InvalidManifest) as error:
         raise CommandError(str(error), Exit.MISUSED) from error
     handler = detected.with_web_prefix(handler)
-    new = (
+    defaults = (
         MIXED_EVENT_CONFIGURATION
-        if reads_envelope(own, detected.entry, handler)
+        if reads_envelope(function_code, detected.entry, handler)
         else NEW_FUNCTION_CONFIGURATION
     )
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
         report(f"compiling {folder.name}")
-        return [_compiled(files, place, wrapper, go.locate_handler(code, entry), build)], handler, new
-    if not (place / "wrapper").exists():  # The wrapper loads the code from its own folder.
-        shutil.copytree(wrapper, place / "wrapper")
-        (place / "code").symlink_to(folder)
-    # Packages of a monorepo are installed by its own tool, which may do that in a folder above.
-    homes = up_to_top(folder) if around.installed else [folder]
+        return (
+            [_compile_go(files, work_dir, wrapper, go.locate_handler(code, entry), build)],
+            handler,
+            defaults,
+        )
+    if not (work_dir / "wrapper").exists():  # The wrapper loads the code from its own folder.
+        shutil.copytree(wrapper, work_dir / "wrapper")
+        (work_dir / "code").symlink_to(folder)
+    # A monorepo's own tool installs its packages, possibly in a parent folder.
+    search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
     if language == languages.NODEJS.name:
-        home = next((each for each in homes if (each / MODULES).exists()), folder)
-        if not (home / MODULES).exists():
-            refuse_uninstalled(folder, around, "npm install")
-        return _nodejs_command(folder, place, files, build, report, home), handler, new
-    environment = own_python(homes)
+        package_root = next(
+            (candidate for candidate in search_folders if (candidate / MODULES).exists()), folder
+        )
+        if not (package_root / MODULES).exists():
+            reject_uninstalled_workspace(folder, dependencies, "npm install")
+        return _nodejs_command(folder, work_dir, files, build, report, package_root), handler, defaults
+    environment = find_venv_python(search_folders)
     if environment is None:
-        refuse_uninstalled(folder, around, "uv sync, or with pip into a virtual environment named .venv")
+        reject_uninstalled_workspace(
+            folder, dependencies, "uv sync, or with pip into a virtual environment named .venv"
+        )
     python3 = shutil.which("python3") or sys.executable
-    app = None if environment else installed(folder, files, build, wrapper, python3, report)
+    app = None if environment else install_packages(folder, files, build, wrapper, python3, report)
     interpreter = str(environment or (app / "venv" / "bin" / "python" if app else python3))
-    return [interpreter, str(place / "wrapper")], handler, new
+    return [interpreter, str(work_dir / "wrapper")], handler, defaults
 
 
 def _copy(files: Mapping[str, Path], target: Path) -> None:
@@ -236,110 +255,119 @@ def _copy(files: Mapping[str, Path], target: Path) -> None:
         shutil.copy(path, target / name)
 
 
-def _compiled(
-    files: Mapping[str, Path], place: Path, wrapper: Path, at: HandlerLocation, generated: Mapping[str, bytes]
+def _compile_go(
+    files: Mapping[str, Path],
+    work_dir: Path,
+    wrapper: Path,
+    layout: HandlerLocation,
+    generated: Mapping[str, bytes],
 ) -> str:
     """Compile a Go function as its image's build does, and return the program."""
-    build = place / "build"
+    build = work_dir / "build"
     shutil.rmtree(build, ignore_errors=True)
     _copy(files, build)
-    module = build / at.module
+    module = build / layout.module
     shutil.copytree(wrapper, module / GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
     main = generated[f"generated/{GO_MAIN}"]
-    package = at.package if b"\tparser " not in main else f"{GO_FOLDER}/function"
+    package = layout.package if b"\tparser " not in main else f"{GO_FOLDER}/function"
     (module / package).mkdir(exist_ok=True)
     for name, data in generated.items():
         if name.startswith("generated/"):
             (module / package / name.removeprefix("generated/")).write_bytes(data)
-    target = place / "program"
+    target = work_dir / "program"
     child_processes.run(["go", "build", "-o", str(target), f"./{package}"], module)
     return str(target)
 
 
-def _variables(spec: Mapping[str, Any], new: Configuration) -> dict[str, str]:
-    """Return those of a new function with a specification, without the platform's own.
+def _spec_variables(spec: Mapping[str, Any], defaults: Configuration) -> dict[str, str]:
+    """Return the default and spec variables, without the reserved ones.
 
-    Variables from Secrets are taken from the terminal.
+    Variables that reference Secrets are inherited from the shell instead.
     """
-    said = {**dict(new.env), **variables_of(spec.get("env"))}
+    variables = {**dict(defaults.env), **variables_of(spec.get("env"))}
     return {
         name: text or ""
-        for name, text in said.items()
+        for name, text in variables.items()
         if name not in RESERVED and (text is None or isinstance(text, str))
     }
 
 
-def _tell(process: "subprocess.Popen[bytes]", output: Output, link: str, folder: str) -> None:
-    """Print the function's output, and the messages of the wrapper's log, with the user's own paths."""
+def _forward_output(process: "subprocess.Popen[bytes]", output: Output, link: str, folder: str) -> None:
+    """Print the function's output and the wrapper's log, with the user's own paths."""
     assert process.stdout is not None
-    with process.stdout as said:
-        for raw in said:
+    with process.stdout as stdout:
+        for raw in stdout:
             line = parse_message(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
             if not line.is_routine:
-                output.say(output.logged(line))
+                output.info(output.format_log_message(line))
 
 
 def _nodejs_command(
     folder: Path,
-    place: Path,
+    work_dir: Path,
     files: Mapping[str, Path],
     build: Mapping[str, bytes],
     report: Callable[[str], None],
-    home: Path,
+    package_root: Path,
 ) -> list[str]:
-    """Return the command that serves the function; `place` has the wrapper. Raises CommandError.
+    """Return the command that serves a Node.js function. Raises CommandError.
 
-    `home` is the folder whose packages it uses if there are some: its own, or one above in a monorepo.
+    `work_dir` contains the wrapper. `package_root` is the folder whose installed packages are used: the
+    function's own, or a parent in a monorepo.
     """
 
     def install(stage: str) -> Path | None:
         text = {"Dockerfile": stage.encode()}
-        return installed(folder, files, {**build, **text}, place / "wrapper", "node", report)
+        return install_packages(folder, files, {**build, **text}, work_dir / "wrapper", "node", report)
 
-    main, code, modules = str(place / "wrapper" / "main.js"), place / "code", place / MODULES
+    main, code, modules = str(work_dir / "wrapper" / "main.js"), work_dir / "code", work_dir / MODULES
     modules.unlink(missing_ok=True)
     code.unlink() if code.is_symlink() else shutil.rmtree(code, ignore_errors=True)
     text = build["Dockerfile"].decode()
-    if made := _MADE.fullmatch(text):
-        _make(folder, home, place, files, made, install, report)
+    if stages := _MULTI_STAGE_DOCKERFILE.fullmatch(text):
+        _build_nodejs(folder, package_root, work_dir, files, stages, install, report)
         return ["node", "--enable-source-maps", main]
-    if old := outdated(files):
-        report(old)
+    if warning := stale_build_warning(files):
+        report(warning)
     code.symlink_to(folder)
-    app = None if (home / MODULES).exists() else install(text)
+    app = None if (package_root / MODULES).exists() else install(text)
     if app is None:
         return ["node", main]
-    # Node.js looks for packages in the folders above the code: here those above the link to it.
+    # Node.js searches the parent folders of the code for packages; here, those of the symlink.
     modules.symlink_to(app / "code" / MODULES)
     return ["node", "--preserve-symlinks", main]
 
 
-def _make(
+def _build_nodejs(
     folder: Path,
-    home: Path,
-    place: Path,
+    package_root: Path,
+    work_dir: Path,
     files: Mapping[str, Path],
-    made: re.Match[str],
+    stages: re.Match[str],
     install: Installer,
     report: Callable[[str], None],
 ) -> None:
-    """Make the code in a copy of the project, with the packages that are in its folder if there are some."""
-    preparation, last, function = made.groups()
-    code, compiler = place / "code", place / _COMPILER
+    """Build the code in a copy of the project, using its installed packages if it has any."""
+    preparation, build_command, final_stage = stages.groups()
+    code, compiler = work_dir / "code", work_dir / _COMPILER
     _copy(files, code)
-    own = home / MODULES
+    modules = package_root / MODULES
     compiles = f"/{_COMPILER}\n" in preparation
-    tools = install(preparation) if compiles or not own.exists() else None
+    tools = install(preparation) if compiles or not modules.exists() else None
     if compiles and tools:
         compiler.unlink(missing_ok=True)
         compiler.symlink_to(tools / _COMPILER)
     elif tools:
-        own = tools / "code" / MODULES
-    if own.exists():
-        (code / MODULES).symlink_to(own)
+        modules = tools / "code" / MODULES
+    if modules.exists():
+        (code / MODULES).symlink_to(modules)
     report(f"building {folder.name}")
-    child_processes.run(["sh", "-c", last], place)
-    if compiles and not own.exists() and (app := install(function.replace("--from=build /app/code", "code"))):
-        own = app / "code" / MODULES
-    if own.exists() and not (code / MODULES).exists():  # The project's own build removes it.
-        (code / MODULES).symlink_to(own)
+    child_processes.run(["sh", "-c", build_command], work_dir)
+    if (
+        compiles
+        and not modules.exists()
+        and (app := install(final_stage.replace("--from=build /app/code", "code")))
+    ):
+        modules = app / "code" / MODULES
+    if modules.exists() and not (code / MODULES).exists():  # The project's own build removes it.
+        (code / MODULES).symlink_to(modules)

@@ -8,11 +8,11 @@ and raise CommandError with the exit code that the real request would produce.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kn_lambda.client import Service, function_path, path_of
+from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
-from kn_lambda.output import Output, shown
-from kn_lambda.run_texts import OPEN, RUN_CHARACTERS
+from kn_lambda.output import Output, sanitize
+from kn_lambda.run_texts import ACTIVE_STATES, RUN_CHARACTERS
 
 Json = Mapping[str, Any]
 
@@ -25,8 +25,10 @@ _MIN_PLAN_PREFIX: Final = 6
 
 def print_dry_run(output: Output, message: str, name: str = "", **details: object) -> None:
     """Print what a command would do. `name` is the result for `-o name`."""
-    output.result({"status": "planned", "message": message, **details}, shown(message), filter(None, [name]))
-    output.say(UNCHANGED_NOTE)
+    output.result(
+        {"status": "planned", "message": message, **details}, sanitize(message), filter(None, [name])
+    )
+    output.info(UNCHANGED_NOTE)
 
 
 def require_permission(service: Service, permission: str) -> str:
@@ -42,7 +44,7 @@ def require_permission(service: Service, permission: str) -> str:
 def preview_build_cancel(service: Service, build_id: str, output: Output) -> None:
     """Print which build `build cancel` would cancel."""
     require_permission(service, "operate")
-    build = service.get(path_of("builds", build_id))
+    build = service.get(build_path("builds", build_id))
     if build["status"] in _FINISHED_BUILDS:
         raise CommandError(f"cannot cancel build {build_id}: it has already {build['status']}")
     message = f"build {build_id} of {name_of(build)} is {build['status']} and would be cancelled"
@@ -52,7 +54,7 @@ def preview_build_cancel(service: Service, build_id: str, output: Output) -> Non
 def preview_build_retry(service: Service, build_id: str, output: Output) -> None:
     """Print which build `build retry` would retry."""
     require_permission(service, "operate")
-    build = service.get(path_of("builds", build_id))
+    build = service.get(build_path("builds", build_id))
     name = name_of(build)
     if build["status"] not in _FINISHED_BUILDS:
         raise CommandError(
@@ -67,7 +69,7 @@ def preview_build_retry(service: Service, build_id: str, output: Output) -> None
 def preview_run_cancel(service: Service, run_id: str, output: Output) -> None:
     """Print which run `runs cancel` would cancel."""
     run = _read_run(service, run_id)
-    if run["state"] not in OPEN:
+    if run["state"] not in ACTIVE_STATES:
         raise CommandError(f"cannot cancel this run: its state is {run['state']}")
     print_dry_run(output, f"{_describe_run(run)} would be cancelled", run["id"], run_id=run["id"])
 
@@ -96,7 +98,7 @@ def check_run_retry(service: Service, run_id: str, step: str) -> Json:
             raise CommandError("cannot retry a successful invocation; send its data as a new invocation")
         if next_attempt := run.get("next_try_at"):
             raise CommandError(f"the platform is still retrying this event (next attempt at {next_attempt})")
-    elif run["state"] in OPEN:
+    elif run["state"] in ACTIVE_STATES:
         raise CommandError(f"this run is {run['state']}: wait until it finishes, or cancel it first")
     elif step and run["kind"] == "durable":
         steps = run.get("steps") or ()
@@ -110,7 +112,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
     """Print the pending plan that `approve` or `reject` would decide."""
     user = require_permission(service, "approve")
     prefix = f"plan-{plan_id.removeprefix('plan-')}"
-    matches = [plan for plan in service.listed("plans") if plan["plan_id"].startswith(prefix)]
+    matches = [plan for plan in service.paginate("plans") if plan["plan_id"].startswith(prefix)]
     if len(matches) != 1 or len(prefix) < len("plan-") + _MIN_PLAN_PREFIX:
         raise CommandError(
             "no pending plan has this ID, or the ID prefix is ambiguous", Exit.UNKNOWN, "approve"
@@ -123,7 +125,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
             "ask another user whose token has the `approve` permission",
         )
     for line in plan.get("summary") or ():
-        output.say(shown(line))
+        output.info(sanitize(line))
     if approves and plan.get("outdated"):
         output.warn("the plan is outdated; approving it plans the change again")
     decision = "approved and applied" if approves else "rejected"
@@ -134,7 +136,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
 def _read_run(service: Service, run_id: str) -> Json:
     """Return a run that the user is allowed to change."""
     require_permission(service, "operate")
-    return service.get(path_of("runs", run_id))
+    return service.get(build_path("runs", run_id))
 
 
 def _describe_run(run: Json) -> str:

@@ -1,4 +1,4 @@
-"""Durable functions: their handlers are written with one of AWS's SDKs for that."""
+"""Detects durable functions, whose handlers use an AWS durable execution SDK."""
 
 import re
 from collections.abc import Mapping
@@ -7,55 +7,57 @@ from typing import Any, Final
 
 from automation.source.code import Code
 from automation.source.handler_files import SCRIPTS, is_support_file
-from kn_lambda.function_folders import detected
+from kn_lambda.function_folders import try_detect
 
 _SDK: Final = re.compile(r"\baws_durable_execution_sdk_python\b|@aws/durable-execution-sdk-js\b")
 _IMPORTED: Final = re.compile(
     r"""(?m)^[ \t]*(?:from|import)[ \t]+[\w.]*\b(\w+)|['"]\.[\w./-]*/([\w-]+)(?:\.\w+)?['"]"""
 )
-"""The last names of modules that a file imports, in Python, and from its project in JavaScript."""
+"""Captures the last name of each Python import and each relative JavaScript import."""
 
 
 def file_with_sdk(code: Code, handler: str) -> str:
-    """Return the file by which a function is durable: its handler's, or one that this imports; else nothing.
+    """Return the handler's file, or a file it imports, that uses the SDK; empty if none does.
 
-    Functions may share a folder with its packages: that an SDK is among these says nothing of one of them.
+    The dependency list is not evidence, because several functions may share it.
     """
 
-    def text(path: str) -> str:
+    def read_source(path: str) -> str:
         return Path(code.members[path].place).read_text("utf-8", "replace")
 
-    found = detected(code, handler) or detected(code)
-    if found is None:
+    detection = try_detect(code, handler) or try_detect(code)
+    if detection is None:
         return ""
     sources = [path for path in code if path.endswith((".py", *SCRIPTS)) and not is_support_file(path)]
-    if found.entry in code:  # else the project's own build is yet to write it
-        names = {python or script for python, script in _IMPORTED.findall(text(found.entry))}
-        sources = [found.entry, *(path for path in sources if PurePosixPath(path).stem in names)]
-    return next((path for path in sources if _SDK.search(text(path))), "")
+    if detection.entry in code:  # Otherwise the project's build has not generated it yet.
+        names = {python or script for python, script in _IMPORTED.findall(read_source(detection.entry))}
+        sources = [detection.entry, *(path for path in sources if PurePosixPath(path).stem in names)]
+    return next((path for path in sources if _SDK.search(read_source(path))), "")
 
 
 def is_durable(spec: Mapping[str, Any], file: str) -> bool:
-    """Return whether a function is durable: its specification says so, or else a `file_with_sdk` is there."""
-    said = spec.get("durable")
-    return bool(file) if said is None else said is not False
+    """Return whether a function is durable, by its spec or else by the result of `file_with_sdk`."""
+    declared = spec.get("durable")
+    return bool(file) if declared is None else declared is not False
 
 
-def change_of(spec: Mapping[str, Any], file: str, now: Mapping[str, Any]) -> tuple[dict[str, Any], str]:
-    """Return what a deployment adds to a specification that does not say `durable`, and the notice for that.
+def infer_durable_spec(
+    spec: Mapping[str, Any], file: str, current: Mapping[str, Any]
+) -> tuple[dict[str, Any], str]:
+    """Return the additions to a spec that omits `durable`, and a notice for the user.
 
-    `file` is the `file_with_sdk`, `now` the function's present configuration.
+    `file` is the result of `file_with_sdk`. `current` is the function's current configuration.
     """
-    if spec.get("durable") is not None or not (file or "durable" in now):
+    if spec.get("durable") is not None or not (file or "durable" in current):
         return {}, ""
-    if "durable" not in now:
+    if "durable" not in current:
         return {
             "durable": {}
         }, f"{file} imports the AWS durable execution SDK; deploying the function as durable"
-    # It is said again, as what a deployment added last time would else count as taken out of function.yaml.
+    # Repeat the value. Otherwise it would count as removed from function.yaml.
     if file:
-        return {"durable": now["durable"]}, ""
-    return {"durable": now["durable"]}, (
+        return {"durable": current["durable"]}, ""
+    return {"durable": current["durable"]}, (
         "the function remains durable although its handler does not import an AWS durable execution SDK; "
         "to change that, set `durable: false` under spec in function.yaml"
     )

@@ -11,13 +11,13 @@ class Exit(IntEnum):
     DONE = 0
     """Success, or nothing to do."""
     FAILED = 1
-    """The build, the rollout or the function's call failed."""
+    """The build, the rollout or the invocation failed."""
     MISUSED = 2
     """Invalid arguments, file or configuration; or a confirmation without a terminal."""
     UNREACHED = 3
-    """The service is unreachable, or denies access."""
+    """The control plane is unreachable, or denies access."""
     WAITS = 4
-    """The change is waiting for approval or after its trial, or the plan is outdated."""
+    """The change is pending approval or blocked by its replay test, or the plan is outdated."""
     LATE = 5
     """Timeout. The operation continues."""
     UNKNOWN = 6
@@ -40,14 +40,14 @@ class CommandError(Exception):
 
     @property
     def remedy(self) -> str:
-        """The hint as it is said."""
+        """The hint, formatted for display."""
         first = self.hint.partition(" ")[0]
         is_command = first in (*COMMANDS, *FORMER_COMMANDS, "--help")
         return f"see: kn-lambda {self.hint}" if is_command else self.hint
 
 
-class NotReached(CommandError):
-    """Nothing answers in the automation service's place."""
+class UnreachableError(CommandError):
+    """The control plane does not respond."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, Exit.UNREACHED, "doctor")

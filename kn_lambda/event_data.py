@@ -1,4 +1,4 @@
-"""The data that `invoke`, `send` and `dev --event` take: JSON, a text or bytes."""
+"""Reads the data of `invoke`, `send` and `dev --event`: JSON, text or bytes."""
 
 import base64
 import contextlib
@@ -13,30 +13,31 @@ import textfiles
 from kn_lambda.errors import CommandError, Exit
 from textfiles import json_comments
 
-_BEGINNINGS: Final = ("{", "[", '"')
-"""How JSON begins that is not a single word. A mistake in it is not to make a text of it."""
-_FENCE: Final = re.compile(r"\s*```\w*\n(.*?)\n```\s*", re.DOTALL)
-"""How Markdown and chats mark JSON."""
+_JSON_PREFIXES: Final = ("{", "[", '"')
+"""Input that starts with one of these is JSON. A syntax error must not turn it into text."""
+_CODE_FENCE: Final = re.compile(r"\s*```\w*\n(.*?)\n```\s*", re.DOTALL)
+"""A Markdown code fence, as in JSON pasted from a document or chat."""
 
 
-def data_of(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
-    """Return an argument's value: JSON, or the JSON, text or bytes of @FILE or of - (standard input).
+def read_data(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
+    """Return an argument's value: inline JSON, or the content of @FILE or - (standard input).
 
-    With `is_text` it is a text, whatever it looks like, and with `is_bytes` bytes. Raises CommandError.
+    The content is JSON, text or bytes. `is_text` forces a string and `is_bytes` forces bytes. Raises
+    CommandError.
     """
     if not text:
         return None
     if is_text and is_bytes:
         raise CommandError("specify either --text or --bytes, not both", Exit.MISUSED)
-    place, content = _content(text)
+    source, content = _read_source(text)
     if is_bytes:
         return content
 
-    is_argument = place == _ARGUMENT
+    is_argument = source == _ARGUMENT
     try:
-        text = textfiles.decode(content, place)
+        text = textfiles.decode(content, source)
     except ValueError as error:
-        if is_text or is_argument or content.lstrip().startswith(tuple(map(str.encode, _BEGINNINGS))):
+        if is_text or is_argument or content.lstrip().startswith(tuple(map(str.encode, _JSON_PREFIXES))):
             raise CommandError(str(error), Exit.MISUSED) from error
         return content
     if is_text:
@@ -44,15 +45,15 @@ def data_of(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
     try:
         return json.loads(text)
     except ValueError as error:
-        fenced = _FENCE.fullmatch(text)
+        fenced = _CODE_FENCE.fullmatch(text)
         plain = json_comments.without_comments(fenced[1] if fenced else text)
-        if plain.lstrip().startswith(_BEGINNINGS):
+        if plain.lstrip().startswith(_JSON_PREFIXES):
             with contextlib.suppress(ValueError):
                 return json.loads(plain)
-        elif not is_argument and text.strip() and not place.endswith(".json"):
+        elif not is_argument and text.strip() and not source.endswith(".json"):
             return text.removesuffix("\n")
         raise CommandError(
-            f"{place} is not valid JSON: {error}",
+            f"{source} is not valid JSON: {error}",
             Exit.MISUSED,
             "a JSON string needs double quotes, as in '\"Ada\"'; use `invoke --text` to send plain text",
         ) from error
@@ -61,8 +62,8 @@ def data_of(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
 _ARGUMENT: Final = "the data"
 
 
-def _content(text: str) -> tuple[str, bytes]:
-    """Return where data is, and the data. Raises CommandError."""
+def _read_source(text: str) -> tuple[str, bytes]:
+    """Return the name of the data's source, and its content. Raises CommandError."""
     if text == "-":
         return "standard input", sys.stdin.buffer.read()
     if not text.startswith("@"):
@@ -73,8 +74,8 @@ def _content(text: str) -> tuple[str, bytes]:
         raise CommandError(f"cannot read {text[1:]}: {error.strerror}", Exit.MISUSED) from error
 
 
-def payload_of(data: Any) -> dict[str, Any]:
-    """Return the data of a call's event. JSON has no bytes, so they are encoded."""
+def build_payload(data: Any) -> dict[str, Any]:
+    """Return the data of an invocation event. Bytes are encoded as base64."""
     if isinstance(data, bytes):
         return {"payload": base64.b64encode(data).decode(), "isBase64Encoded": True}
     return {"payload": data}

@@ -1,7 +1,7 @@
-"""Notices changes of a function's files, in whatever way an editor saves them.
+"""Detects changes to a function's files by polling.
 
-Many editors write another file beside the old one and rename it, and leave swap files and backups around it.
-So all files are looked at each time, and what matters is decided when something differs.
+Many editors save by writing a new file and renaming it, and leave swap files and backups. Each poll therefore
+scans all files, and relevance is decided only when something differs.
 """
 
 import functools
@@ -16,78 +16,84 @@ from automation.source.code import in_memory
 from kn_lambda.errors import CommandError
 from kn_lambda.gitignore import MODULES
 
-_LOOK_SECONDS: Final = 0.3
-_STEP_SECONDS: Final = 0.05
-_STEPS: Final = 20
-"""Most looks at changes that go on. Programs that write all the time must not hide an edit."""
+_POLL_SECONDS: Final = 0.3
+_SETTLE_SECONDS: Final = 0.05
+_MAX_SETTLE_POLLS: Final = 20
+"""Maximum polls while files keep changing. A program that writes constantly must not hide an edit."""
 _VENV: Final = "pyvenv.cfg"
 
-Look = Mapping[str, tuple[int, ...]]
-"""What tells a file's versions apart, by path; a folder of installed packages ends with a slash."""
+Snapshot = Mapping[str, tuple[int, ...]]
+"""File versions by path. The path of a folder of installed packages ends with a slash."""
 
 
-class Watched:
-    """A folder whose changes are waited for; `files_of` returns those of its files that count."""
+class FolderWatcher:
+    """Watches a folder for changes to the files that `list_files` returns."""
 
-    def __init__(self, folder: Path, files_of: Callable[[], Collection[Path]]) -> None:
+    def __init__(self, folder: Path, list_files: Callable[[], Collection[Path]]) -> None:
         self._folder = folder
-        self._files_of = files_of
-        self._seen = _look(folder)
-        self._files = self._counting()
+        self._list_files = list_files
+        self._snapshot = _take_snapshot(folder)
+        self._files = self._relevant_files()
 
     def wait(self) -> None:
-        """Return once `has_changed`."""
+        """Block until a file changes."""
         while not self.has_changed():
-            time.sleep(_LOOK_SECONDS)
+            time.sleep(_POLL_SECONDS)
 
     def has_changed(self) -> bool:
         """Return whether a file was changed, added or deleted since the last time."""
-        before, now = self._seen, _look(self._folder)
-        if now == before:
+        before, current = self._snapshot, _take_snapshot(self._folder)
+        if current == before:
             return False
-        for _ in range(_STEPS):  # Between an editor's steps a file may be missing.
-            time.sleep(_STEP_SECONDS)
-            last, now = now, _look(self._folder)
-            if now == last:
+        for _ in range(_MAX_SETTLE_POLLS):  # A file may be missing while an editor saves it.
+            time.sleep(_SETTLE_SECONDS)
+            previous, current = current, _take_snapshot(self._folder)
+            if current == previous:
                 break
-        changed = {path for path in before.keys() | now.keys() if before.get(path) != now.get(path)}
-        counted, self._seen = self._files, now
-        self._files = self._counting()
-        return any(path.endswith("/") or path in counted or path in self._files for path in changed)
+        changed = {path for path in before.keys() | current.keys() if before.get(path) != current.get(path)}
+        previous_files, self._snapshot = self._files, current
+        self._files = self._relevant_files()
+        return any(path.endswith("/") or path in previous_files or path in self._files for path in changed)
 
-    def _counting(self) -> Collection[str]:
+    def _relevant_files(self) -> Collection[str]:
         try:
-            return {str(path) for path in self._files_of()}
-        except CommandError:  # Any change may mend it.
-            return self._seen.keys()
+            return {str(path) for path in self._list_files()}
+        except CommandError:  # Any change may fix the error.
+            return self._snapshot.keys()
 
 
-def _look(folder: Path) -> Look:
-    """Return the present versions. Of installed packages only the folder that lists them is looked at."""
-    found = {}
-    for place, folders, files in os.walk(folder):
-        if _VENV in files and place != str(folder):
+def _take_snapshot(folder: Path) -> Snapshot:
+    """Return the current file versions. For installed packages, only their folder is checked."""
+    versions = {}
+    for directory, folders, files in os.walk(folder):
+        if _VENV in files and directory != str(folder):
             folders.clear()
-            found[f"{place}/"] = tuple(
-                number for each in Path(place).glob("lib/python*/site-packages") for number in _version(each)
+            versions[f"{directory}/"] = tuple(
+                number
+                for site_packages in Path(directory).glob("lib/python*/site-packages")
+                for number in _version(site_packages)
             )
             continue
         if MODULES in folders:
-            found[f"{place}/{MODULES}/"] = _version(f"{place}/{MODULES}")
-        folders[:] = [name for name in folders if name != MODULES and not _is_leftover(name)]
-        found |= {f"{place}/{name}": _version(f"{place}/{name}") for name in files if not _is_leftover(name)}
-    return found
+            versions[f"{directory}/{MODULES}/"] = _version(f"{directory}/{MODULES}")
+        folders[:] = [name for name in folders if name != MODULES and not _is_temporary_file(name)]
+        versions |= {
+            f"{directory}/{name}": _version(f"{directory}/{name}")
+            for name in files
+            if not _is_temporary_file(name)
+        }
+    return versions
 
 
 def _version(path: str | Path) -> tuple[int, ...]:
     try:
-        found = os.stat(path)
+        info = os.stat(path)
     except OSError:  # It was deleted since it was listed, or is a broken link.
         return ()
-    return found.st_ino, found.st_size, found.st_mtime_ns
+    return info.st_ino, info.st_size, info.st_mtime_ns
 
 
 @functools.cache
-def _is_leftover(name: str) -> bool:
-    """Return whether it is a swap file, a backup, a cache or the like, which no function is made of."""
+def _is_temporary_file(name: str) -> bool:
+    """Return whether a name is that of a swap file, a backup, a cache or similar."""
     return not without_ignored(in_memory({name: b""}))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kn_lambda.command_list import COMMANDS
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.hints import copyable
+from kn_lambda.hints import make_copyable
 
 if TYPE_CHECKING:
     from typing import Any, NoReturn
@@ -17,26 +17,26 @@ if TYPE_CHECKING:
     """Names of a flag, and argparse's settings."""
 
 
-def _flag(words: str, text: str, metavar: str | None = None, default: Any = "", **settings: Any) -> Flag:
-    return tuple(words.split()), {"help": text, "metavar": metavar, "default": default, **settings}
+def _flag(names: str, help_text: str, metavar: str | None = None, default: Any = "", **settings: Any) -> Flag:
+    return tuple(names.split()), {"help": help_text, "metavar": metavar, "default": default, **settings}
 
 
-def _number(words: str, text: str, default: int | None = None) -> Flag:
-    return _flag(words, text, "N", default, type=int)
+def _number(names: str, help_text: str, default: int | None = None) -> Flag:
+    return _flag(names, help_text, "N", default, type=int)
 
 
-def _switch(words: str, text: str, **settings: Any) -> Flag:
-    return tuple(words.split()), {"help": text, "action": "store_true", **settings}
+def _switch(names: str, help_text: str, **settings: Any) -> Flag:
+    return tuple(names.split()), {"help": help_text, "action": "store_true", **settings}
 
 
-def _place(name: str, text: str, metavar: str = "", **settings: Any) -> Flag:
+def _positional(name: str, help_text: str, metavar: str = "", **settings: Any) -> Flag:
     """Return a positional argument. One with a default may be left out."""
     optional = {"nargs": "?"} if "default" in settings else {}
-    return (name,), {"help": text, "metavar": metavar or name.upper(), **optional, **settings}
+    return (name,), {"help": help_text, "metavar": metavar or name.upper(), **optional, **settings}
 
 
 def _count(text: str) -> int | str:
-    """Return a number, or `auto` for none of one's own."""
+    """Parse a number, or `auto`, which restores the default."""
     return text if text == "auto" else int(text)
 
 
@@ -55,50 +55,50 @@ def _template(name: str) -> str:
     return resolve_template_name(name)
 
 
-_OF_A_FUNCTION = "as NAME or TENANT/NAME"
+_NAME_FORMAT = "as NAME or TENANT/NAME"
 _THIS_FUNCTION = "the function in the current folder"
-_HERE = _place("name", f"the function, {_OF_A_FUNCTION} (default: {_THIS_FUNCTION})", default=None)
+_FUNCTION = _positional("name", f"the function, {_NAME_FORMAT} (default: {_THIS_FUNCTION})", default=None)
 _FOLLOW = _switch("-f --follow", "stream new entries as they arrive")
 _YES = _switch("-y --yes", "skip the confirmation prompt")
 _REASON = _flag("--reason", "a reason to record with the change", "TEXT")
 _ID = _flag("--id", "the event ID; events with the same ID take effect only once")
-_DATA = _place(
+_DATA = _positional(
     "data", "inline JSON; or @FILE or - (standard input) to read JSON, text or binary data", default=""
 )
-_LETTER = _place("letter", "the dead letter's ID, or a unique prefix of it", "ID")
-_SOME_LETTER = _place(
+_LETTER = _positional("letter", "the dead letter's ID, or a unique prefix of it", "ID")
+_OPTIONAL_LETTER = _positional(
     "letter", "a dead letter's ID, or a unique prefix of it (default: all dead letters)", "ID", default=""
 )
 _CAUSE = _flag("--cause", "select only dead letters with this cause, such as timeout", "CAUSE")
 _POISON = _switch("--poison", "use the poison queue, which holds dead letters that failed every replay")
-_LETTERS_PLAN = _dry_run("list the selected dead letters without changing anything")
+_DLQ_DRY_RUN = _dry_run("list the selected dead letters without changing anything")
 _CONFIG_DRY_RUN = _dry_run("show what would change without writing the configuration file")
 _RUN_ID = "the run ID, or a unique prefix of it"
 _PLAN_ID = "the plan ID, or a unique prefix of it"
-_RUN = _place("run", _RUN_ID)
-_OF_EVENTS = _flag("--correlation", "list only entries for events with this correlation ID", "ID")
-_BUILD = _place(
+_RUN = _positional("run", _RUN_ID)
+_CORRELATION = _flag("--correlation", "list only entries for events with this correlation ID", "ID")
+_BUILD = _positional(
     "build", f"a build ID, or a function name for its latest build (default: {_THIS_FUNCTION})", default=None
 )
-_CONTEXT = _place("context_name", "the context name", "NAME")
-_FOLDER = _place("folder", "the function's folder (default: the current folder)", default=".")
-_SEVERAL = (
-    _place("more", "more function folders to deploy", "FOLDER...", nargs="*", default=[]),
+_CONTEXT = _positional("context_name", "the context name", "NAME")
+_FOLDER = _positional("folder", "the function's folder (default: the current folder)", default=".")
+_MULTI_FOLDER_FLAGS = (
+    _positional("more", "more function folders to deploy", "FOLDER...", nargs="*", default=[]),
     _switch("--changed", "search the folders recursively and deploy only the functions that have changed"),
 )
-_KEY = _place("key", "the name of the environment variable")
+_KEY = _positional("key", "the name of the environment variable")
 _CLUSTER = (
     _flag("--kube-context", "the kubeconfig context of the cluster", "NAME"),
     _flag("--namespace", "the functions' namespace (default: as reported by the control plane)", "NAME"),
 )
 _HANDLER = _flag("--handler", "the handler, such as app.main; auto detects it from the code")
-_CHANGES = (
+_CHANGE_FLAGS = (
     _dry_run("show the plan, including permissions and cost, without changing anything"),
     _flag("--plan-id", "apply the change only if it still matches this plan", "ID"),
     _ID,
     _REASON,
 )
-_WAITS = (
+_WAIT_FLAGS = (
     _switch("--no-wait", "do not wait for the function to become ready"),
     _flag("--timeout", "how long to wait, such as 90s or 5m (default: 10m)", "TIME", default="10m"),
 )
@@ -145,7 +145,7 @@ _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled
 FLAGS: dict[str, tuple[Flag, ...]] = {
     "run": (_switch("--fresh", "delete the functions of earlier sessions before starting"),),
     "init": (
-        _place("folder", "the folder to create (default: hello)", default="hello"),
+        _positional("folder", "the folder to create (default: hello)", default="hello"),
         _flag(
             "--template",
             "the kind of function: call (direct invocation, the default), event (event subscriber), "
@@ -170,20 +170,20 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--event", "invoke the function with this data after each start", "DATA"),
         _HANDLER,
     ),
-    "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES, *_SEVERAL),
+    "deploy": (_FOLDER, *_SPEC, *_CHANGE_FLAGS, *_WAIT_FLAGS, _YES, *_MULTI_FOLDER_FLAGS),
     "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with code 7 if there are changes")),
-    "trial": (_HERE,),
+    "trial": (_FUNCTION,),
     "approve": (
-        _place("pending_plan", f"{_PLAN_ID} (default: list the pending plans)", "PLAN", default=""),
+        _positional("pending_plan", f"{_PLAN_ID} (default: list the pending plans)", "PLAN", default=""),
         _dry_run("show the plan without approving it"),
     ),
     "reject": (
-        _place("pending_plan", _PLAN_ID, "PLAN"),
+        _positional("pending_plan", _PLAN_ID, "PLAN"),
         _REASON,
         _dry_run("show the plan without rejecting it"),
     ),
     "invoke": (
-        _HERE,
+        _FUNCTION,
         _DATA,
         _switch("--text", "send the data as a string, even if it is valid JSON"),
         _switch("--bytes", "send the data as binary, even if it is valid JSON or text"),
@@ -193,7 +193,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("validate the request without invoking the function"),
     ),
     "send": (
-        _place("type", "the event type, such as order.paid"),
+        _positional("type", "the event type, such as order.paid"),
         _DATA,
         _flag("--subject", "the event subject; for platform event types, the function as TENANT/NAME"),
         _flag("--source", "the event source (default: kn-lambda)"),
@@ -202,7 +202,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("show the event's subscribers or its plan without delivering it"),
     ),
     "logs": (
-        _HERE,
+        _FUNCTION,
         _FOLLOW,
         _number("--tail", "print only the last N lines"),
         _flag("--since", "print only lines newer than this duration, such as 10m", "TIME"),
@@ -215,8 +215,8 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
     ),
     "build ls": (
-        _place("name", f"the function, {_OF_A_FUNCTION} (default: all functions)", default=""),
-        _OF_EVENTS,
+        _positional("name", f"the function, {_NAME_FORMAT} (default: all functions)", default=""),
+        _CORRELATION,
         _number("--limit", "maximum number of builds to list (default: 20)", default=20),
     ),
     "build logs": (_BUILD,),
@@ -231,28 +231,30 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _tenant("list only the functions of this tenant"),
         _number("--limit", "maximum number of functions to list (default: 1000)", default=1000),
     ),
-    "describe": (_HERE, _switch("-w --watch", "print the status again after each change")),
-    "history": (_HERE,),
-    "events": (_HERE, _FOLLOW),
+    "describe": (_FUNCTION, _switch("-w --watch", "print the status again after each change")),
+    "history": (_FUNCTION,),
+    "events": (_FUNCTION, _FOLLOW),
     "rollback": (
-        _HERE,
-        _place("revision", "the revision number (default: the previous healthy revision)", default=""),
+        _FUNCTION,
+        _positional("revision", "the revision number (default: the previous healthy revision)", default=""),
         _flag("--event", "roll back to the revision that this event created", "ID"),
-        *_CHANGES,
-        *_WAITS,
+        *_CHANGE_FLAGS,
+        *_WAIT_FLAGS,
         _YES,
     ),
-    "restart": (_HERE, *_CHANGES, *_WAITS),
+    "restart": (_FUNCTION, *_CHANGE_FLAGS, *_WAIT_FLAGS),
     "promote": (
-        _HERE,
-        _place("percent", "the canary's traffic percentage (default: the next step)", type=int, default=None),
+        _FUNCTION,
+        _positional(
+            "percent", "the canary's traffic percentage (default: the next step)", type=int, default=None
+        ),
         _switch("--all", "send all traffic to the canary and skip the remaining steps"),
         _flag("--trial", "roll out the build that this replay test is blocking", "ID"),
-        *_CHANGES,
+        *_CHANGE_FLAGS,
     ),
     "diff": (
-        _HERE,
-        _place(
+        _FUNCTION,
+        _positional(
             "revisions",
             "one or two revision numbers (default: the last two revisions)",
             "REVISION",
@@ -266,7 +268,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("with --drift, show the result of the last check without running a new one"),
     ),
     "why": (
-        _place(
+        _positional(
             "name",
             f"the function, optionally with a revision number (default: {_THIS_FUNCTION})",
             "NAME[@REVISION]",
@@ -274,9 +276,9 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
     ),
     "runs ls": (
-        _place(
+        _positional(
             "name",
-            f"the function, {_OF_A_FUNCTION} (default: {_THIS_FUNCTION}, or else all functions)",
+            f"the function, {_NAME_FORMAT} (default: {_THIS_FUNCTION}, or else all functions)",
             default="",
         ),
         _switch("--all", "include recent successful invocations"),
@@ -288,14 +290,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             dest="everywhere",
         ),
         _flag("--state", f"list only runs in this state: {', '.join(_STATES)}", "STATE", choices=_STATES),
-        _OF_EVENTS,
+        _CORRELATION,
         _number("--limit", "maximum number of runs to list (default: 20)", default=20),
     ),
     "runs show": (_RUN,),
     "runs logs": (_RUN, _FOLLOW),
     "runs cancel": (_RUN, _dry_run("check that the run can be cancelled without cancelling it")),
     "runs retry": (
-        _place("run", _RUN_ID, default=""),
+        _positional("run", _RUN_ID, default=""),
         _flag(
             "--all",
             f"retry all failed invocations of a function (default: {_THIS_FUNCTION}); "
@@ -315,37 +317,41 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "runs callback": (
         _RUN,
-        _place("step", "the step name; required if the run waits for several callbacks", default=""),
+        _positional("step", "the step name; required if the run waits for several callbacks", default=""),
         _DATA,
         _flag("--fail", "fail the callback with this error message", "TEXT"),
         _dry_run("show which step would receive the callback without sending it"),
     ),
     "runs check": (
-        _HERE,
+        _FUNCTION,
         _flag("--code", "check against the code in this folder, before you deploy it", "FOLDER"),
     ),
-    "runs move": (_HERE, _dry_run("show what would happen to each run without moving any")),
+    "runs move": (_FUNCTION, _dry_run("show what would happen to each run without moving any")),
     "secret set": (
-        _HERE,
+        _FUNCTION,
         _KEY,
         _switch("--no-restart", "do not restart the functions that use the secret"),
         _dry_run("validate the change and list the restarts without storing the value"),
-        *_WAITS,
+        *_WAIT_FLAGS,
         *_CLUSTER,
     ),
-    "secret ls": (_HERE, *_CLUSTER),
+    "secret ls": (_FUNCTION, *_CLUSTER),
     "secret rm": (
-        _HERE,
+        _FUNCTION,
         _KEY,
         _dry_run("check that the secret can be deleted without deleting it"),
         *_CLUSTER,
     ),
     "dlq ls": (_CAUSE, _POISON),
     "dlq show": (_LETTER, _POISON),
-    "dlq replay": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
-    "dlq purge": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
-    "delete": (_place("names", f"the functions, each {_OF_A_FUNCTION}", "NAME", nargs="+"), _YES, *_CHANGES),
-    "console": (_place("name", f"open the page of this function, {_OF_A_FUNCTION}", default=""),),
+    "dlq replay": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
+    "dlq purge": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
+    "delete": (
+        _positional("names", f"the functions, each {_NAME_FORMAT}", "NAME", nargs="+"),
+        _YES,
+        *_CHANGE_FLAGS,
+    ),
+    "console": (_positional("name", f"open the page of this function, {_NAME_FORMAT}", default=""),),
     "env restore": (
         _dry_run("show which functions can be restored, and how, without changing anything"),
         _YES,
@@ -362,7 +368,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "context rm": (_CONTEXT, _CONFIG_DRY_RUN),
     "login": (_CONFIG_DRY_RUN,),
-    "completion": (_place("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
+    "completion": (_positional("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
 EXAMPLES = {
     "init": ("init hello", "init shop --template http --language typescript"),
@@ -429,12 +435,12 @@ class Parser(argparse.ArgumentParser):
         mistyped = (
             [word for word in message.split() if word.startswith("-")] if "unrecognized" in message else []
         )
-        near = mistyped and get_close_matches(mistyped[0], self._option_string_actions, 1)
-        meant = f"; did you mean {near[0]}?" if near else ""
-        raise CommandError(f"{message}{meant}", Exit.MISUSED, f"{self.prog.partition(' ')[2]} --help")
+        matches = mistyped and get_close_matches(mistyped[0], self._option_string_actions, 1)
+        suggestion = f"; did you mean {matches[0]}?" if matches else ""
+        raise CommandError(f"{message}{suggestion}", Exit.MISUSED, f"{self.prog.partition(' ')[2]} --help")
 
 
-def seconds(text: str) -> float:
+def parse_duration(text: str) -> float:
     """Parse a duration such as 90s, 5m or 2h to seconds. Raises CommandError."""
     number, unit = (text[:-1], text[-1]) if text[-1:] in _UNITS else (text, "s")
     if not number.isdecimal():
@@ -442,26 +448,26 @@ def seconds(text: str) -> float:
     return float(number) * _UNITS[unit]
 
 
-def parser(command: str) -> Parser:
+def build_parser(command: str) -> Parser:
     """Return the parser of one command. Building all of them takes longer than most commands."""
     text = COMMANDS[command][0]
-    examples = copyable("".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ())))
-    places = [
-        f"[{one['metavar']}]" if one.get("nargs") in ("?", "*") else one["metavar"]
-        for words, one in FLAGS.get(command, ())
-        if not words[0].startswith("-")
+    examples = make_copyable("".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ())))
+    positionals = [
+        f"[{options['metavar']}]" if options.get("nargs") in ("?", "*") else options["metavar"]
+        for names, options in FLAGS.get(command, ())
+        if not names[0].startswith("-")
     ]
-    found = Parser(
+    command_parser = Parser(
         prog=f"kn-lambda {command}",
-        usage=" ".join([f"kn-lambda {command}", *places, "[flags]"]),
+        usage=" ".join([f"kn-lambda {command}", *positionals, "[flags]"]),
         description=f"{text[0].upper()}{text[1:]}." + (f"\n\nexamples:{examples}" if examples else ""),
         formatter_class=lambda prog: argparse.RawDescriptionHelpFormatter(prog, max_help_position=28),
         allow_abbrev=False,
     )
-    own = found.add_argument_group("flags") if command in FLAGS else found
-    for words, settings in FLAGS.get(command, ()):
-        (own if words[0].startswith("-") else found).add_argument(*words, **settings)
-    shared = found.add_argument_group("global flags")
-    for words, settings in COMMON:
-        shared.add_argument(*words, **settings)
-    return found
+    command_flags = command_parser.add_argument_group("flags") if command in FLAGS else command_parser
+    for names, settings in FLAGS.get(command, ()):
+        (command_flags if names[0].startswith("-") else command_parser).add_argument(*names, **settings)
+    global_flags = command_parser.add_argument_group("global flags")
+    for names, settings in COMMON:
+        global_flags.add_argument(*names, **settings)
+    return command_parser

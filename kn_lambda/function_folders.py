@@ -1,4 +1,4 @@
-"""Tells a folder of functions from a function with folders."""
+"""Distinguishes a folder that contains functions from a function with subfolders."""
 
 import re
 import shlex
@@ -19,31 +19,35 @@ from automation.source.limits import parent_folders
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS
 
-_DEPTH: Final = 2
-"""How far down functions are looked for, such as `services/orders`."""
-_USUAL: Final = ("parser", "main", "handler", "index")
-PROJECTS: Final = {
+_MAX_DEPTH: Final = 2
+"""Search depth for functions, enough for `services/orders`."""
+_COMMON_ENTRY_NAMES: Final = ("parser", "main", "handler", "index")
+PROJECT_FILES: Final = {
     "python": ("requirements.txt", "pyproject.toml", "Pipfile", "setup.py", "setup.cfg"),
     "nodejs": ("package.json",),
     "go": ("go.mod", "go.work"),
     "dockerfile": ("Dockerfile",),
 }
-"""Files that make one project of their folder, by language."""
+"""Files that mark a folder as one project, by language."""
 
 
-def refuse(folder: Path, code: Code, handler: str) -> None:
-    """Raise CommandError for a folder that is no function and holds some.
+def reject_parent_folder(folder: Path, code: Code, handler: str) -> None:
+    """Raise CommandError if a folder contains functions but is not one itself.
 
-    A named handler or function.yaml makes one function of it, and so does a manifest of its language, unless
-    no handler belongs to that: functions may share their packages.
+    An explicit handler or a function.yaml marks the folder as one function. So does a dependency manifest of
+    its language, unless no handler belongs to it, because functions may share dependencies.
     """
-    found = detected(code)
-    projects = PROJECTS[found.language.name] if found else ()
-    if handler or any(name in code for name in (*MANIFESTS, *projects)) or (not found and package_main(code)):
+    detection = try_detect(code)
+    projects = PROJECT_FILES[detection.language.name] if detection else ()
+    if (
+        handler
+        or any(name in code for name in (*MANIFESTS, *projects))
+        or (not detection and package_main(code))
+    ):
         return
-    entry = found.entry if found else ""
-    functions = _functions(code, 1 if found else _DEPTH)
-    if len(functions) > bool(found) and not _is_function(code, entry, functions.values()):
+    entry = detection.entry if detection else ""
+    functions = _find_functions(code, 1 if detection else _MAX_DEPTH)
+    if len(functions) > bool(detection) and not _is_function(code, entry, functions.values()):
         raise CommandError(
             f"{folder} contains function folders: {', '.join(functions)}; specify one of them, use "
             "--changed to deploy all that have changed, or use --handler if they form a single function",
@@ -52,60 +56,68 @@ def refuse(folder: Path, code: Code, handler: str) -> None:
         )
 
 
-def _functions(code: Code, depth: int) -> dict[str, str]:
-    """Return the files with handlers by the folders of their functions; none is inside of another."""
+def _find_functions(code: Code, depth: int) -> dict[str, str]:
+    """Return each function folder's handler file. Nested function folders are skipped."""
     functions: dict[str, str] = {}
-    for name in sorted(each for each in parent_folders(code) if each.count("/") < depth):
-        if not name.startswith(tuple(f"{each}/" for each in functions)) and (
-            path := entry_of(_inside(code, name))
+    for name in sorted(folder for folder in parent_folders(code) if folder.count("/") < depth):
+        if not name.startswith(tuple(f"{folder}/" for folder in functions)) and (
+            path := find_entry_file(_subfolder(code, name))
         ):
             functions[name] = f"{name}/{path}"
     return functions
 
 
-def detected(code: Code, handler: str = "") -> DetectedHandler | None:
-    """Return the language and the file with the handler; None if they are not clear."""
+def try_detect(code: Code, handler: str = "") -> DetectedHandler | None:
+    """Return the language and the handler's file; None if they cannot be detected."""
     try:
         return detect(code, None, handler)
     except UnknownLanguage:
         return None
 
 
-def _inside(code: Code, folder: str) -> Code:
+def _subfolder(code: Code, folder: str) -> Code:
     return code.subset(
         {path.removeprefix(f"{folder}/"): path for path in code if path.startswith(f"{folder}/")}
     )
 
 
-def entry_of(code: Code) -> str:
-    """Return the file with the handler if the folder looks like a function: no package, tests or tools."""
-    found = detected(code)
-    own = found is not None and found.entry in code and "/" not in found.entry and "__init__.py" not in code
+def find_entry_file(code: Code) -> str:
+    """Return the handler's file if the folder is a function, not a package, tests or tools."""
+    detection = try_detect(code)
+    is_top_level = (
+        detection is not None
+        and detection.entry in code
+        and "/" not in detection.entry
+        and "__init__.py" not in code
+    )
     return (
-        found.entry
-        if found and own and not is_support_file(found.entry) and _has_handler(code, found.entry)
+        detection.entry
+        if detection
+        and is_top_level
+        and not is_support_file(detection.entry)
+        and _has_handler(code, detection.entry)
         else ""
     )
 
 
 def _has_handler(code: Code, path: str) -> bool:
-    """Return whether a file has a handler by one of the names that are for nothing else."""
+    """Return whether a file defines a function with a conventional handler name."""
     return any(defines(code, path, name) for name in (DEFAULT_HANDLER, "lambda_handler"))
 
 
-def _is_function(code: Code, entry: str, others: Collection[str]) -> bool:
-    """Return whether the file at the top is the function's: by its name, or because others belong to it."""
+def _is_function(code: Code, entry: str, other_entries: Collection[str]) -> bool:
+    """Return whether the top-level file is a handler, by its name or by cross-references."""
     if not entry or "/" in entry:
         return False
-    if PurePosixPath(entry).stem in _USUAL and has_handler(code, entry):
+    if PurePosixPath(entry).stem in _COMMON_ENTRY_NAMES and has_handler(code, entry):
         return True
     return any(
-        _names(code, entry, path.partition("/")[0]) or _names(code, path, PurePosixPath(entry).stem)
-        for path in others
+        _mentions(code, entry, path.partition("/")[0]) or _mentions(code, path, PurePosixPath(entry).stem)
+        for path in other_entries
     )
 
 
-def _names(code: Code, path: str, word: str) -> bool:
-    """Return whether a source file has this word."""
+def _mentions(code: Code, path: str, word: str) -> bool:
+    """Return whether a source file contains this word."""
     text = code.head(path).decode("utf-8", "replace")
     return re.search(rf"(?<![\w-]){re.escape(word)}(?![\w-])", text) is not None

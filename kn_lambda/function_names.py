@@ -1,4 +1,4 @@
-"""Names of functions: which are allowed, whose they are, and which one a folder gives, or the current one."""
+"""Validates function names, qualifies them with a tenant, and derives them from folders."""
 
 import contextlib
 import re
@@ -10,140 +10,142 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_yaml import MANIFESTS, manifest_of
+from kn_lambda.function_yaml import MANIFESTS, read_manifest
 
 if TYPE_CHECKING:
     from kn_lambda.settings import Settings
 
-_DATA: Final = ("{", "[", '"', "@", "-")
-"""How data begins, and no function's name."""
-_NUMBERS: Final = ("data", "revision", "percent", "revisions")
-"""Arguments after the name that begin with a number."""
+_DATA_PREFIXES: Final = ("{", "[", '"', "@", "-")
+"""Prefixes that mark an argument as data. No function name starts with them."""
+_NUMERIC_ARGUMENTS: Final = ("data", "revision", "percent", "revisions")
+"""Arguments that follow the name and can be a number."""
 
 
-def problem_of(name: str) -> str:
-    """Return why a text cannot be the name of a function or a third party; empty if it can."""
+def name_error(name: str) -> str:
+    """Return why a string is not a valid function or tenant name; empty if it is valid."""
     from automation.events.field_readers import NAME
 
     return "" if NAME.accepts(name) else f"invalid name {name!r}; allowed: {NAME.allowed}"
 
 
-def named(name: str, settings: "Settings") -> str:
-    """Return a function's whole name, with its third party. Raises CommandError."""
-    third_party, _, parser = name.rpartition("/")
-    third_party = third_party or settings.third_party
-    if not parser or "/" in third_party:
+def qualify_name(name: str, settings: "Settings") -> str:
+    """Return a function's full name, including its tenant. Raises CommandError."""
+    tenant, _, function = name.rpartition("/")
+    tenant = tenant or settings.third_party
+    if not function or "/" in tenant:
         raise CommandError(f"invalid function name {name!r}: use NAME or TENANT/NAME", Exit.MISUSED)
-    if not third_party:
+    if not tenant:
         raise CommandError(
             f"no tenant specified for {name!r}: use TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY",
             Exit.MISUSED,
         )
-    if problem := problem_of(third_party) or problem_of(parser):
+    if problem := name_error(tenant) or name_error(function):
         raise CommandError(problem, Exit.MISUSED)
-    return f"{third_party}/{parser}"
+    return f"{tenant}/{function}"
 
 
-def name_of(found: Mapping[str, Any]) -> str:
-    """Return the name of the function that a build, a run or the like belongs to."""
-    return f"{found['third_party_id']}/{found['parser_id']}"
+def name_of(record: Mapping[str, Any]) -> str:
+    """Return the name of the function that a build, a run or a similar record belongs to."""
+    return f"{record['third_party_id']}/{record['parser_id']}"
 
 
 def ids_of(name: str) -> dict[str, str]:
-    """Return a whole name as requests have it. Without a name a list is of all functions."""
-    third_party, _, parser = name.partition("/")
-    return {"third_party_id": third_party, "parser_id": parser}
+    """Return the query parameters for a full name. An empty name selects all functions."""
+    tenant, _, function = name.partition("/")
+    return {"third_party_id": tenant, "parser_id": function}
 
 
-def of_folder(folder: Path) -> str:
-    """Return the name that a folder, or a single file, gives its function.
+def name_from_folder(folder: Path) -> str:
+    """Derive a function name from a folder or a single file. Raises CommandError.
 
-    It is the folder's own if that is allowed, else the same in small letters and hyphens. Nothing is cut or
-    left out, because two functions could get the same name. Raises CommandError.
+    A valid folder name is used as it is. Otherwise it is converted to lowercase letters and hyphens. It is
+    never truncated, because two functions could then get the same name.
     """
     path = folder.resolve()
-    said = path.stem if path.is_file() else path.name
-    if not problem_of(said):
-        return said
-    plain = unicodedata.normalize("NFKD", said.casefold())
-    letters = "".join(each for each in plain if not unicodedata.combining(each))
-    made = re.sub(r"[\W_]+", "-", letters).strip("-")
-    if problem_of(made):
-        raise CommandError(problem_of(said), Exit.MISUSED, "rename the folder, or deploy it with --name NAME")
-    return made
+    name = path.stem if path.is_file() else path.name
+    if not name_error(name):
+        return name
+    normalized = unicodedata.normalize("NFKD", name.casefold())
+    letters = "".join(character for character in normalized if not unicodedata.combining(character))
+    slug = re.sub(r"[\W_]+", "-", letters).strip("-")
+    if name_error(slug):
+        raise CommandError(name_error(name), Exit.MISUSED, "rename the folder, or deploy it with --name NAME")
+    return slug
 
 
-def in_metadata(metadata: Mapping[str, Any]) -> str:
-    """Return the name that function.yaml gives, with its third party if there is one; empty: none."""
-    name, third_party = str(metadata.get("name") or ""), str(metadata.get("namespace") or "")
-    return f"{third_party}/{name}" if third_party and name else name
+def name_from_metadata(metadata: Mapping[str, Any]) -> str:
+    """Return the name in function.yaml, with its tenant if it has one; empty if there is none."""
+    name, tenant = str(metadata.get("name") or ""), str(metadata.get("namespace") or "")
+    return f"{tenant}/{name}" if tenant and name else name
 
 
-def complete(given: Namespace) -> None:
-    """Add the name that was left out. Raises CommandError if the current folder is no function's."""
-    said = vars(given)
+def fill_default_name(args: Namespace) -> None:
+    """Default an omitted name to the current folder's function. Raises CommandError if none."""
+    values = vars(args)
     for name in ("name", "build", "all"):
-        if said.get(name, "") is None:
-            # An event's way leads through all functions.
-            said[name] = "" if said.get("correlation") else _name_in(Path.cwd())
-    first = str(said.get("name") or "")
-    is_data = first.startswith(_DATA) or (first and (said.get("text") or said.get("bytes")))
-    if "data" in said and not given.data and is_data:
-        given.name, given.data = _name_in(Path.cwd()), first
+        if values.get(name, "") is None:
+            # A correlation ID spans all functions.
+            values[name] = "" if values.get("correlation") else _require_function_name(Path.cwd())
+    first = str(values.get("name") or "")
+    is_data = first.startswith(_DATA_PREFIXES) or (first and (values.get("text") or values.get("bytes")))
+    if "data" in values and not args.data and is_data:
+        args.name, args.data = _require_function_name(Path.cwd()), first
     elif first.startswith("@"):  # `why @4`
-        given.name = _name_in(Path.cwd()) + first
-    elif first.isdecimal() and (after := next((name for name in _NUMBERS if name in said), "")):
-        _take_number(given, first, after)
+        args.name = _require_function_name(Path.cwd()) + first
+    elif first.isdecimal() and (
+        next_argument := next((name for name in _NUMERIC_ARGUMENTS if name in values), "")
+    ):
+        _shift_numeric_argument(args, first, next_argument)
 
 
-def function_name() -> str:
-    """Return the name of the current folder's function; empty if it is no function's."""
-    return _name_in(Path.cwd()) if is_function(Path.cwd()) else ""
+def current_function_name() -> str:
+    """Return the name of the function in the current folder; empty if there is none."""
+    return _require_function_name(Path.cwd()) if is_function(Path.cwd()) else ""
 
 
 def folder_of(name: str) -> str:
-    """Return a function's folder for a hint: the current one, or one of its name; else `FOLDER`."""
-    own = name.rpartition("/")[2]
+    """Return a function's folder for a hint: `.`, a folder with its name, or `FOLDER`."""
+    short_name = name.rpartition("/")[2]
     with contextlib.suppress(CommandError, OSError):
-        if function_name() in (name, own):
+        if current_function_name() in (name, short_name):
             return "."
-    return shlex.quote(own) if Path(own).is_dir() else "FOLDER"
+    return shlex.quote(short_name) if Path(short_name).is_dir() else "FOLDER"
 
 
-def _take_number(given: Namespace, number: str, after: str) -> None:
-    """Take a number in the place of the name for what comes after the name, in a function's folder."""
-    rest = vars(given)[after]
+def _shift_numeric_argument(args: Namespace, number: str, next_argument: str) -> None:
+    """In a function's folder, treat a number in the name's position as the next argument."""
+    rest = vars(args)[next_argument]
     if (len(rest) > 1 if isinstance(rest, list) else rest) or not is_function(Path.cwd()):
         return
-    given.name = _name_in(Path.cwd())
-    value = number if after == "data" else int(number)
-    vars(given)[after] = [value, *rest] if isinstance(rest, list) else value
+    args.name = _require_function_name(Path.cwd())
+    value = number if next_argument == "data" else int(number)
+    vars(args)[next_argument] = [value, *rest] if isinstance(rest, list) else value
 
 
-def _name_in(folder: Path) -> str:
-    """Return the name that a deployment of the folder has."""
+def _require_function_name(folder: Path) -> str:
+    """Return the name under which the folder is deployed."""
     if not is_function(folder):
         raise CommandError(
             f"the following arguments are required: NAME ({folder} is not a function folder)",
             Exit.MISUSED,
             "ls",
         )
-    metadata = manifest_of(folder).get("metadata") or {}
-    return in_metadata(metadata) or of_folder(folder)
+    metadata = read_manifest(folder).get("metadata") or {}
+    return name_from_metadata(metadata) or name_from_folder(folder)
 
 
 def is_function(folder: Path) -> bool:
-    """Return whether a folder has function.yaml, a handler by its usual name, or a web application."""
+    """Return whether a folder has a function.yaml, a conventional handler or a web application."""
     if any((folder / name).exists() for name in MANIFESTS):
         return True
     from automation.source.code import Code, Member
-    from kn_lambda.function_folders import detected, entry_of
+    from kn_lambda.function_folders import find_entry_file, try_detect
 
     files = {
         path.name: Member(size=path.stat().st_size, place=str(path))
         for path in folder.iterdir()
         if path.is_file()
     }
-    code = Code(files, lambda wanted: iter([(Path(each.place).read_bytes(),) for each in wanted]))
-    found = detected(code)
-    return bool(entry_of(code) or (found and found.application and "__init__.py" not in code))
+    code = Code(files, lambda members: iter([(Path(member.place).read_bytes(),) for member in members]))
+    detection = try_detect(code)
+    return bool(find_entry_file(code) or (detection and detection.application and "__init__.py" not in code))

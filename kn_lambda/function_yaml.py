@@ -1,4 +1,4 @@
-"""`function.yaml`: a function's specification in its folder."""
+"""Reads `function.yaml`, the specification in a function's folder."""
 
 import re
 from collections.abc import Mapping
@@ -12,10 +12,10 @@ import textfiles
 from kn_lambda.errors import CommandError, Exit
 
 MANIFESTS: Final = ("function.yaml", "function.yml")
-"""Names of the file; the first one that is there counts."""
-_MERGED: Final = ("scaling", "rollout", "runtime")
-"""Parts of `spec` in which flags change single values."""
-_SETTINGS: Final = (
+"""Accepted file names, in order of precedence."""
+_MERGED_SECTIONS: Final = ("scaling", "rollout", "runtime")
+"""Sections of `spec` in which flags override single values."""
+_NUMERIC_SECTIONS: Final = (
     "scaling",
     "timeoutSeconds",
     "timeout_seconds",
@@ -27,56 +27,58 @@ _SETTINGS: Final = (
     "calls",
     "try",
 )
-"""Parts of `spec` with numbers and truth values only."""
-_TEXTS: Final = ("runtime", "resources", "env", "source", "on", "eventing", "connections")
-"""Parts of `spec` with texts only; quantities are texts as well."""
-_TOP: Final = ("metadata", "spec")
-_OF_METADATA: Final = ("name", "namespace")
+"""Sections of `spec` that contain only numbers and booleans."""
+_STRING_SECTIONS: Final = ("runtime", "resources", "env", "source", "on", "eventing", "connections")
+"""Sections of `spec` that contain only strings. Quantities are strings."""
+_TOP_LEVEL_KEYS: Final = ("metadata", "spec")
+_METADATA_KEYS: Final = ("name", "namespace")
 
-_Place = tuple[str | int, ...]
-"""Names and numbers that lead to a value."""
+_KeyPath = tuple[str | int, ...]
+"""The keys and indexes that lead to a value."""
 
 _TAG: Final = "tag:yaml.org,2002:"
 _DECIMAL: Final = re.compile(r"-?(?:0|[1-9][0-9]{0,300}|(?=\.[0-9]))(?:\.[0-9]*(?:[eE][-+][0-9]+)?)?")
-_LOSES_ZERO: Final = re.compile(r".*\.[0-9]+0")
+_TRAILING_ZERO: Final = re.compile(r".*\.[0-9]+0")
 _TRUE: Final = ("true", "yes", "on")
 
 
-def manifest_of(folder: Path) -> dict[str, Any]:
-    """Return the content of a folder's manifest; empty if there is none. Raises CommandError.
+def read_manifest(folder: Path) -> dict[str, Any]:
+    """Return the content of a folder's function.yaml; empty if none. Raises CommandError.
 
-    Values are checked by the service, but for those that flags are merged with.
+    The control plane validates the values. Only those that flags are merged into are checked here.
     """
     path = next((folder / name for name in MANIFESTS if (folder / name).exists()), None)
     if path is None:
         return {}
     import yaml
 
-    reader = _Values()
+    reader = _LiteralYamlReader()
     try:
-        found = reader.read(text := textfiles.read(path)) or {}
+        document = reader.read(text := textfiles.read(path)) or {}
     except (OSError, textfiles.UnreadableText) as error:
         raise CommandError(str(error), Exit.MISUSED) from error
     except yaml.YAMLError as error:
-        raise CommandError(f"{path} is not valid YAML: {_mistake(text, error)}", Exit.MISUSED) from error
+        raise CommandError(
+            f"{path} is not valid YAML: {_describe_yaml_error(text, error)}", Exit.MISUSED
+        ) from error
     except RecursionError as error:
         raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.MISUSED) from error
-    if not isinstance(found, dict):
+    if not isinstance(document, dict):
         raise CommandError(f"{path} must contain metadata and spec", Exit.MISUSED)
-    if problems := [*reader.problems, *_misplaced(found)]:
+    if problems := [*reader.problems, *_misplaced_keys(document)]:
         raise CommandError("\n".join(f"{path}: {problem}" for problem in problems), Exit.MISUSED)
-    parts = {name: found.get(name) or {} for name in _TOP}
-    if isinstance(parts["spec"], dict):
-        parts |= {f"spec.{name}": parts["spec"].get(name) or {} for name in _MERGED}
-        if not _are_variables(parts["spec"].get("env") or {}):
+    sections = {name: document.get(name) or {} for name in _TOP_LEVEL_KEYS}
+    if isinstance(sections["spec"], dict):
+        sections |= {f"spec.{name}": sections["spec"].get(name) or {} for name in _MERGED_SECTIONS}
+        if not _is_valid_env(sections["spec"].get("env") or {}):
             raise CommandError(f"{path}: spec.env must map names to values", Exit.MISUSED)
-        if twice := _twice(parts["spec"].get("env")):
-            raise CommandError(f"{path}: spec.env: {twice} is defined twice; remove one", Exit.MISUSED)
-    if wrong := [name for name, part in parts.items() if not isinstance(part, dict)]:
-        raise CommandError(f"{path}: {wrong[0]} must be a mapping", Exit.MISUSED)
-    if parts["spec"].get("http", False) is None:  # the word alone says it
-        parts["spec"]["http"] = {}
-    return found
+        if duplicate := _first_duplicate(sections["spec"].get("env")):
+            raise CommandError(f"{path}: spec.env: {duplicate} is defined twice; remove one", Exit.MISUSED)
+    if invalid := [name for name, section in sections.items() if not isinstance(section, dict)]:
+        raise CommandError(f"{path}: {invalid[0]} must be a mapping", Exit.MISUSED)
+    if sections["spec"].get("http", False) is None:  # A bare `http:` enables it.
+        sections["spec"]["http"] = {}
+    return document
 
 
 def variables_of(env: Any) -> dict[str, Any]:
@@ -84,85 +86,94 @@ def variables_of(env: Any) -> dict[str, Any]:
     if isinstance(env, Mapping):
         return dict(env)
     return {
-        one["name"]: one.get("value", {key: value for key, value in one.items() if key != "name"})
-        for one in env or ()
+        variable["name"]: variable.get(
+            "value", {key: value for key, value in variable.items() if key != "name"}
+        )
+        for variable in env or ()
     }
 
 
-def _kind_of(place: _Place) -> "_Kind":
-    match place:
+def _kind_of(key_path: _KeyPath) -> "_Kind":
+    match key_path:
         case ("spec", "jobs", "resources" | "nodeSelector" | "node_selector", *_):
             return _Kind.TEXT
-        case ("spec", part, *_) if part in _SETTINGS:
+        case ("spec", section, *_) if section in _NUMERIC_SECTIONS:
             return _Kind.SETTING
         case ("spec", "schedules", int(), name) if name != "payload":
             return _Kind.TEXT
-        case ("spec", part, *_) if part not in _TEXTS:
+        case ("spec", section, *_) if section not in _STRING_SECTIONS:
             return _Kind.ANY
     return _Kind.TEXT
 
 
-def _misplaced(found: dict[str, Any]) -> list[str]:
-    """Return the problems of names at the top that were meant as others. Further ones do not count."""
+def _misplaced_keys(document: dict[str, Any]) -> list[str]:
+    """Return errors for misspelled or misplaced top-level keys. Other unknown keys are ignored."""
     problems = []
-    for name in found:
-        if name in (*_TOP, "apiVersion", "kind"):
+    for name in document:
+        if name in (*_TOP_LEVEL_KEYS, "apiVersion", "kind"):
             continue
-        if near := get_close_matches(name.lower(), _TOP, 1):
-            problems.append(f"unknown key {name}; did you mean {near[0]}?")
-        elif name in (*_SETTINGS, *_TEXTS, *_OF_METADATA, "schedules", "answers", "canary"):
-            place = "metadata" if name in _OF_METADATA else "spec"
-            problems.append(f"{name} is not allowed at the top level; move it under {place}")
+        if matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
+            problems.append(f"unknown key {name}; did you mean {matches[0]}?")
+        elif name in (
+            *_NUMERIC_SECTIONS,
+            *_STRING_SECTIONS,
+            *_METADATA_KEYS,
+            "schedules",
+            "answers",
+            "canary",
+        ):
+            section = "metadata" if name in _METADATA_KEYS else "spec"
+            problems.append(f"{name} is not allowed at the top level; move it under {section}")
     return problems
 
 
-def _mistake(text: str, error: Any) -> str:
+def _describe_yaml_error(text: str, error: Any) -> str:
     """Return the location and cause of a YAML syntax error, with a remedy for special characters."""
     if not getattr(error, "problem_mark", None):
         return str(error)
     lines = text.split("\n")
     marks = [mark for mark in (error.context_mark, error.problem_mark) if mark and mark.line < len(lines)]
     characters = {lines[mark.line][mark.column : mark.column + 1] for mark in marks}
-    special = next((each for each in "*&@%`" if each in characters), "")
+    special = next((character for character in "*&@%`" if character in characters), "")
     remedy = f"; quote strings that start with {special}" if special else ""
     remedy = "; indent with spaces, not tabs" if "\t" in characters else remedy
     return f"{error.problem.removeprefix('but ')} in line {error.problem_mark.line + 1}{remedy}"
 
 
-def _twice(env: Any) -> str:
-    """Return the first name that a list of variables has twice; empty if there is none."""
-    names = [str(one["name"]) for one in env] if isinstance(env, list) else []
-    return next((name for number, name in enumerate(names) if name in names[:number]), "")
+def _first_duplicate(env: Any) -> str:
+    """Return the first duplicate name in a list of variables; empty if there is none."""
+    names = [str(variable["name"]) for variable in env] if isinstance(env, list) else []
+    return next((name for index, name in enumerate(names) if name in names[:index]), "")
 
 
-def _are_variables(env: Any) -> bool:
-    """Return whether a value has the form of variables: by name, or a list as in containers."""
+def _is_valid_env(env: Any) -> bool:
+    """Return whether a value is a mapping of variables, or a list as in a container spec."""
     return isinstance(env, dict) or (
-        isinstance(env, list) and all(isinstance(one, dict) and "name" in one for one in env)
+        isinstance(env, list) and all(isinstance(variable, dict) and "name" in variable for variable in env)
     )
 
 
 class _Kind(Enum):
-    """What the values of a place are."""
+    """The type of value that a key path expects."""
 
     ANY = auto()
-    """Whatever they look like."""
+    """Inferred from the value."""
     TEXT = auto()
     SETTING = auto()
-    """Numbers and truth values, in any notation: `1_000`, `1:30`, `yes`."""
+    """Numbers and booleans, in any notation: `1_000`, `1:30`, `yes`."""
 
 
-class _Values:
-    """Reads YAML so that values arrive as they were written.
+class _LiteralYamlReader:
+    """Reads YAML without the implicit conversions of YAML 1.1.
 
-    YAML 1.1 makes numbers of `12:30` and `01234`, and truth values of `no` and `on`. Here everything is a
-    text but true, false, null and plain decimal numbers. What could not arrive as it was written is a
-    problem, such as `1.10`, which loses its zero as a number.
+    YAML 1.1 reads `12:30` and `01234` as numbers, and `no` and `on` as booleans. Here everything is a string
+    except true, false, null and plain decimal numbers. A value that would not be preserved is an error, such
+    as `1.10`, which loses its zero as a number.
     """
 
     def __init__(self) -> None:
         self.problems: list[str] = []
-        """What is wrong, each with its place and the remedy."""
+        """The errors, each with its key path and a remedy."""
 
     def read(self, text: str) -> Any:
         """Return the document, None if it is empty. Raises yaml.YAMLError and RecursionError."""
@@ -173,69 +184,71 @@ class _Values:
         node = yaml.compose(text, Loader=loader())
         return None if node is None else self._value(node, ())
 
-    def _value(self, node: Any, place: _Place) -> Any:
+    def _value(self, node: Any, key_path: _KeyPath) -> Any:
         tag = node.tag.removeprefix(_TAG)
         if tag == "map":
-            return self._object(node, place)
+            return self._object(node, key_path)
         if tag == "seq":
-            return [self._value(each, (*place, number)) for number, each in enumerate(node.value)]
+            return [self._value(item, (*key_path, index)) for index, item in enumerate(node.value)]
         if isinstance(node.value, str) and tag in ("null", "str", "bool", "int", "float"):
-            return self._scalar(tag, node.value, place, is_plain=not node.style)
-        self._note(place, f"unsupported tag {tag}; remove the tag")
+            return self._scalar(tag, node.value, key_path, is_plain=not node.style)
+        self._report(key_path, f"unsupported tag {tag}; remove the tag")
         return None
 
-    def _object(self, node: Any, place: _Place) -> dict[str, Any]:
-        found: dict[str, Any] = {}
+    def _object(self, node: Any, key_path: _KeyPath) -> dict[str, Any]:
+        mapping: dict[str, Any] = {}
         merged: dict[str, Any] = {}
         for key, value in node.value:
             if key.tag == f"{_TAG}merge":
                 for part in value.value if value.tag == f"{_TAG}seq" else [value]:
-                    inner = self._value(part, place)
+                    inner = self._value(part, key_path)
                     merged = {**inner, **merged} if isinstance(inner, dict) else merged
             elif isinstance(key.value, str):
-                if key.value in found:
-                    self._note((*place, key.value), "duplicate key; remove one")
-                found[key.value] = self._value(value, (*place, key.value))
+                if key.value in mapping:
+                    self._report((*key_path, key.value), "duplicate key; remove one")
+                mapping[key.value] = self._value(value, (*key_path, key.value))
             else:
-                self._note(place, "a key is a list or a mapping; keys must be strings")
-        return {**merged, **found}
+                self._report(key_path, "a key is a list or a mapping; keys must be strings")
+        return {**merged, **mapping}
 
-    def _scalar(self, tag: str, text: str, place: _Place, *, is_plain: bool) -> Any:
+    def _scalar(self, tag: str, text: str, key_path: _KeyPath, *, is_plain: bool) -> Any:
         if tag == "null":
             return None
-        kind = _kind_of(place)
+        kind = _kind_of(key_path)
         if kind is _Kind.SETTING and is_plain:
-            return _setting(text)
+            return _parse_setting(text)
         if tag == "str" or kind is _Kind.TEXT:
             return text
         if tag != "bool":
-            return self._number(text, place)
+            return self._number(text, key_path)
         value = text.lower() in _TRUE
         if text.lower() not in ("true", "false"):
-            self._changed(text, value, place)
+            self._report_conversion(text, value, key_path)
         return value
 
-    def _number(self, text: str, place: _Place) -> Any:
+    def _number(self, text: str, key_path: _KeyPath) -> Any:
         if not _DECIMAL.fullmatch(text):
             return text
         number = float(text) if "." in text else int(text)
-        if _LOSES_ZERO.fullmatch(text) or Decimal(text) != Decimal(repr(number)):
-            self._changed(text, number, place)
+        if _TRAILING_ZERO.fullmatch(text) or Decimal(text) != Decimal(repr(number)):
+            self._report_conversion(text, number, key_path)
         return number
 
-    def _changed(self, text: str, value: Any, place: _Place) -> None:
-        said = repr(value).lower()
-        self._note(place, f'{text} would be read as {said}; quote it as "{text}", or write {said}')
+    def _report_conversion(self, text: str, value: Any, key_path: _KeyPath) -> None:
+        converted = repr(value).lower()
+        self._report(
+            key_path, f'{text} would be read as {converted}; quote it as "{text}", or write {converted}'
+        )
 
-    def _note(self, place: _Place, problem: str) -> None:
-        path = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in place)
+    def _report(self, key_path: _KeyPath, problem: str) -> None:
+        path = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in key_path)
         self.problems.append(f"{path.lstrip('.') or 'the document'}: {problem}")
 
 
-def _setting(text: str) -> Any:
-    """Return a number or a truth value in any notation of YAML 1.1, else the text.
+def _parse_setting(text: str) -> Any:
+    """Parse a number or boolean in any YAML 1.1 notation; otherwise return the string.
 
-    `010` stays a text as well: YAML makes 8 of it, and people mean 10.
+    `010` also stays a string, because YAML reads it as 8 and users mean 10.
     """
     import yaml
 
@@ -243,6 +256,6 @@ def _setting(text: str) -> Any:
         value = yaml.safe_load(text)
         digits = text.replace("_", "")
         is_octal = digits.isdecimal() and int(digits) != value
-    except (yaml.YAMLError, ValueError):  # such as `=`, or the 45th of a month
+    except (yaml.YAMLError, ValueError):  # For example `=`, or an invalid date.
         return text
     return value if isinstance(value, int | float) and not is_octal else text

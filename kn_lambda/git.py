@@ -1,4 +1,4 @@
-"""Runs Git, and tells the commit that a folder's code is from, for the function's history."""
+"""Runs Git, and finds the commit of a folder's code for the function's history."""
 
 import os
 import subprocess
@@ -7,69 +7,76 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-_SECONDS: Final = 5
-"""A deployment does not wait longer for a text."""
-_CHARACTERS: Final = 200
+_TIMEOUT_SECONDS: Final = 5
+"""Commit details are optional, so they must not delay a deployment for long."""
+_MAX_FIELD_LENGTH: Final = 200
 _GIT: Final = ("git", "-c", "safe.bareRepository=explicit")
-"""A clone can hold a folder that looks like a repository, whose configuration has Git run programs."""
-_OF_HOOKS: Final = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
-"""Variables by which Git tells its hooks of a repository, whatever folder is asked for."""
+"""A clone can contain a bare repository whose configuration makes Git run arbitrary programs."""
+_HOOK_VARIABLES: Final = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
+"""Variables that Git sets for hooks. They would override the repository of the requested folder."""
 _FORMAT: Final = "--format=%H%n%an%n%s"
 
 
-def commit_of(given: Namespace) -> dict[str, Any]:
-    """Return the field `commit` of a deployment's event: the last commit that changed what is deployed.
+def commit_of(args: Namespace) -> dict[str, Any]:
+    """Return the `commit` field of a deployment event: the last commit that changed the code.
 
-    It is empty for an image, and where Git knows no such commit.
+    It is empty for an image, or if Git has no such commit.
     """
-    place = Path(given.folder).resolve()
-    if given.image or not (said := _git(place, "log", "-1", _FORMAT, "--name-only")):
+    target = Path(args.folder).resolve()
+    if args.image or not (log := _git_for_path(target, "log", "-1", _FORMAT, "--name-only")):
         return {}
-    id, author, subject, *files = said.split("\n")
+    id, author, subject, *files = log.split("\n")
     return {
         "commit": {
             "id": id,
-            "author": author[:_CHARACTERS],
-            "subject": subject[:_CHARACTERS],
+            "author": author[:_MAX_FIELD_LENGTH],
+            "subject": subject[:_MAX_FIELD_LENGTH],
             "files": len([path for path in files if path]),
-            "edited": bool(_git(place, "status", "--porcelain").strip()),
+            "edited": bool(_git_for_path(target, "status", "--porcelain").strip()),
         }
     }
 
 
-def lacks(given: Namespace, commit: Mapping[str, Any]) -> bool:
-    """Return whether somebody else's commit, as `commit_of` tells, is not part of a folder's history.
+def is_commit_missing(args: Namespace, commit: Mapping[str, Any]) -> bool:
+    """Return whether another author's commit is missing from a folder's history.
 
-    Who amends or rebases commits of their own has their changes. A shallow clone does not tell.
+    The user's own commits are ignored, because they may have been amended or rebased. A shallow clone cannot
+    be checked.
     """
-    place = Path(given.folder).resolve()
-    folder = place if place.is_dir() else place.parent
-    if given.image or _said(folder, "rev-parse", "--is-shallow-repository").strip() != "false":
+    target = Path(args.folder).resolve()
+    folder = target if target.is_dir() else target.parent
+    if args.image or _git_output(folder, "rev-parse", "--is-shallow-repository").strip() != "false":
         return False
     id, author = str(commit["id"]), str(commit["author"])
-    if author == _said(folder, "config", "user.name").strip()[:_CHARACTERS]:
+    if author == _git_output(folder, "config", "user.name").strip()[:_MAX_FIELD_LENGTH]:
         return False
-    return not _said(folder, "merge-base", id, "HEAD").startswith(id)  # others may send a short one
+    # Other clients may send an abbreviated ID.
+    return not _git_output(folder, "merge-base", id, "HEAD").startswith(id)
 
 
-def _git(place: Path, command: str, *options: str) -> str:
-    """Return what Git says about a folder or file; empty if it cannot."""
-    folder, path = (place, ".") if place.is_dir() else (place.parent, place.name)
-    return _said(folder, command, *options, "--", path)
+def _git_for_path(target: Path, command: str, *options: str) -> str:
+    """Return Git's output for a folder or file; empty on failure."""
+    folder, path = (target, ".") if target.is_dir() else (target.parent, target.name)
+    return _git_output(folder, command, *options, "--", path)
 
 
-def _said(folder: Path, *words: str) -> str:
+def _git_output(folder: Path, *arguments: str) -> str:
     options = ("--literal-pathspecs", "-c", "log.showSignature=false")
-    return (run(folder, *options, *words, seconds=_SECONDS) or b"").decode("utf-8", "replace")
+    return (run(folder, *options, *arguments, seconds=_TIMEOUT_SECONDS) or b"").decode("utf-8", "replace")
 
 
-def run(folder: Path, *words: str, text: str = "", also: int = 0, seconds: int | None = None) -> bytes | None:
-    """Return what Git prints for a text on its input; None unless it ends in time, with 0 or `also`."""
-    own = {name: value for name, value in os.environ.items() if name not in _OF_HOOKS}
-    own["GIT_OPTIONAL_LOCKS"] = "0"
-    command, given = [*_GIT, "-C", str(folder), *words], os.fsencode(text)
+def run(
+    folder: Path, *arguments: str, text: str = "", also: int = 0, seconds: int | None = None
+) -> bytes | None:
+    """Run Git with `text` as input, and return its output.
+
+    Returns None on a timeout, or if the exit status is neither 0 nor `accepted_status`.
+    """
+    env = {name: value for name, value in os.environ.items() if name not in _HOOK_VARIABLES}
+    env["GIT_OPTIONAL_LOCKS"] = "0"
+    command, stdin = [*_GIT, "-C", str(folder), *arguments], os.fsencode(text)
     try:
-        done = subprocess.run(command, env=own, input=given, capture_output=True, timeout=seconds)
+        result = subprocess.run(command, env=env, input=stdin, capture_output=True, timeout=seconds)
     except (OSError, subprocess.SubprocessError):
         return None
-    return done.stdout if done.returncode in (0, also) else None
+    return result.stdout if result.returncode in (0, also) else None

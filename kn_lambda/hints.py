@@ -1,4 +1,4 @@
-"""Makes the commands in messages work when they are copied: by the same program, for the same platform."""
+"""Rewrites the commands in messages, so that they work when copied to the shell."""
 
 import os
 import re
@@ -11,34 +11,36 @@ from typing import Final
 from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
 
 NAME: Final = "kn-lambda"
-_WORDS: Final = "|".join(sorted([*COMMANDS, *FORMER_COMMANDS, "--help"], key=len, reverse=True))
-_HINT: Final = re.compile(rf"(?<![\w/.-]){NAME} ({_WORDS})(?![\w-])(?=(.*))")
-_WITHOUT_SERVICE: Final = ("init", "dev", "run", "demo", "env", "context", "completion", "--help")
+_COMMAND_PATTERN: Final = "|".join(sorted([*COMMANDS, *FORMER_COMMANDS, "--help"], key=len, reverse=True))
+_HINT: Final = re.compile(rf"(?<![\w/.-]){NAME} ({_COMMAND_PATTERN})(?![\w-])(?=(.*))")
+_OFFLINE_COMMANDS: Final = ("init", "dev", "run", "demo", "env", "context", "completion", "--help")
 _PLATFORM_FLAGS: Final = ("--context", "--server")
 
 
-def program(path: str) -> str:
-    """Return what the `kn-lambda` at a path has to be typed as: the path, unless the shell finds this one."""
-    found = shutil.which(NAME)
-    is_found = found and os.path.realpath(found) == os.path.realpath(path)
-    return NAME if is_found or os.path.basename(path) != NAME else shlex.quote(path)
+def program_name(path: str) -> str:
+    """Return how to invoke the `kn-lambda` at a path: by name if on the PATH, else by path."""
+    on_path = shutil.which(NAME)
+    is_on_path = on_path and os.path.realpath(on_path) == os.path.realpath(path)
+    return NAME if is_on_path or os.path.basename(path) != NAME else shlex.quote(path)
 
 
-def copyable(text: str) -> str:
-    """Return a text whose commands begin as this one was typed, and have its flags that choose a platform."""
+def make_copyable(text: str) -> str:
+    """Rewrite the commands in a string to use this run's program path and platform flags."""
 
-    def typed(hint: re.Match[str]) -> str:
+    def rewrite(hint: re.Match[str]) -> str:
         command, rest = hint.groups()
-        is_remote = command == "env restore" or command.split()[0] not in _WITHOUT_SERVICE
+        is_remote = command == "env restore" or command.split()[0] not in _OFFLINE_COMMANDS
         needs_flags = is_remote and not any(flag in rest for flag in _PLATFORM_FLAGS)
-        return " ".join([program(sys.argv[0]), command, *(_platform(sys.argv[1:]) if needs_flags else ())])
+        return " ".join(
+            [program_name(sys.argv[0]), command, *(_platform_flags(sys.argv[1:]) if needs_flags else ())]
+        )
 
-    return _HINT.sub(typed, text)
+    return _HINT.sub(rewrite, text)
 
 
-def _platform(words: Sequence[str]) -> Iterator[str]:
-    for word, following in zip(words, [*words[1:], ""], strict=False):
+def _platform_flags(argv: Sequence[str]) -> Iterator[str]:
+    for word, following in zip(argv, [*argv[1:], ""], strict=False):
         flag, equals, value = word.partition("=")
         flag = "--context" if flag == "-c" else flag
-        if flag in _PLATFORM_FLAGS and (said := value if equals else following):
-            yield f"{flag} {shlex.quote(said)}"
+        if flag in _PLATFORM_FLAGS and (argument := value if equals else following):
+            yield f"{flag} {shlex.quote(argument)}"

@@ -1,8 +1,8 @@
-"""Platforms on this machine, and which of them are the user's own.
+"""Discovers local platforms, and decides which of them are trusted.
 
-The folder that a command runs in may be a clone of somebody else's repository, with any file in it. So the
-addresses there count only if a platform noted them in the user's state folder when it started, or if the user
-chose them.
+The working directory may be a clone of an untrusted repository with arbitrary files. An address found there
+is trusted only if a platform registered it in the user's state folder at startup, or if the user trusted it
+explicitly.
 """
 
 import contextlib
@@ -16,61 +16,61 @@ from typing import Final, NamedTuple
 
 from kn_lambda import platform_code
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.output import shown
+from kn_lambda.output import sanitize
 
 LOCAL: Final = "local"
 """Built-in context for the platform on this machine."""
 TOKEN: Final = "api-token"  # noqa: S105 - a file's name
 REVIEWER: Final = "reviewer"
-"""Built-in context for a second person on that platform, who may approve what the first one has sent."""
+"""Built-in context for a second user of the local platform, who can approve the first user's plans."""
 TOKENS: Final = {LOCAL: TOKEN, REVIEWER: "reviewer-token"}
 """Files with the tokens of both, in the platform's data folder."""
 _DATA: Final = Path(".local", "run")
 """Data folder of a platform, in a checkout."""
 _ADDRESSES: Final = "addresses.json"
-_NOTED: Final = "platforms"
-"""Folder with the addresses of the user's platforms, a file for each data folder."""
+_REGISTRY_FOLDER: Final = "platforms"
+"""Folder with the addresses of trusted platforms, one file per data folder."""
 _RUNNING: Final = "running"
-"""Link to the folder of the platform that a checkout started last."""
+"""Symlink to the folder of the platform that was started last from a checkout."""
 _CHECKOUT: Final = platform_code.ROOT
-"""Its code is this program, so its files are as good."""
+"""This program runs from the checkout, so the checkout's files are trusted."""
 
 
 class Addresses(NamedTuple):
-    """Where a platform gets tokens and Secrets."""
+    """The addresses of a platform to which tokens and Secrets are sent."""
 
     service: str
     api: str
     """Kubernetes' API."""
 
 
-def nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
-    """Return data folder and addresses of the platform of a checkout around the folder, or of another one.
+def find_nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
+    """Return the data folder and addresses of the nearest platform, or None.
 
-    Raises CommandError if the nearest is not known as the user's.
+    Platforms of enclosing checkouts come first. Raises CommandError if the nearest is not trusted.
     """
-    platform = next(_platforms(folder, state), None)
-    if platform and platform[1] not in _own(state):
-        data, found = platform
+    platform = next(_discover(folder, state), None)
+    if platform and platform[1] not in _trusted_addresses(state):
+        data, addresses = platform
         raise CommandError(
             f"{data / _ADDRESSES} points to an untrusted platform: "
-            f"{found.service}{found.api and f', with the Kubernetes API {found.api}'}\n  no request was "
+            f"{addresses.service}{addresses.api and f', with the Kubernetes API {addresses.api}'}\n  no request was "
             "sent; delete the file, or select another platform with --server or --context",
             Exit.MISUSED,
-            f"if you trust it: kn-lambda context set {LOCAL} --server {shown(shlex.quote(found.service))}",
+            f"if you trust it: kn-lambda context set {LOCAL} --server {sanitize(shlex.quote(addresses.service))}",
         )
     return platform
 
 
-def choose(service: str, folder: Path, state: Path, *, dry_run: bool = False) -> None:
-    """Have the platform with this address, which commands in the folder find, count as the user's.
+def trust(service: str, folder: Path, state: Path, *, dry_run: bool = False) -> None:
+    """Trust the platform with this address, among those discovered from the folder.
 
     Raises CommandError if there is none.
     """
-    for data, found in _platforms(folder, state):
-        if found.service == service:
+    for data, addresses in _discover(folder, state):
+        if addresses.service == service:
             try:
-                return None if dry_run else note(data, found, state)
+                return None if dry_run else register(data, addresses, state)
             except OSError as error:
                 raise CommandError(
                     f"cannot write to {state}: {error.strerror}",
@@ -82,9 +82,9 @@ def choose(service: str, folder: Path, state: Path, *, dry_run: bool = False) ->
     )
 
 
-def note(data: Path, addresses: Addresses, state: Path) -> None:
-    """Note the addresses of a platform of the user's, in place of those that it had. Raises OSError."""
-    file = _note_of(data, state)
+def register(data: Path, addresses: Addresses, state: Path) -> None:
+    """Record a trusted platform's addresses, replacing its previous ones. Raises OSError."""
+    file = _registry_file(data, state)
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     draft = file.with_suffix(f".{os.getpid()}")
     draft.write_text(json.dumps(addresses._asdict()))
@@ -92,10 +92,10 @@ def note(data: Path, addresses: Addresses, state: Path) -> None:
 
 
 @contextlib.contextmanager
-def found_everywhere(work: Path, state: Path) -> Iterator[None]:
-    """Have commands in all folders find a platform with this folder for as long as it runs."""
+def advertise(work: Path, state: Path) -> Iterator[None]:
+    """Make the platform in `work` discoverable from any folder while it runs."""
     link = state / _RUNNING
-    with contextlib.suppress(OSError):  # A home that cannot be written to.
+    with contextlib.suppress(OSError):  # The home folder may be read-only.
         link.parent.mkdir(parents=True, exist_ok=True)
         link.unlink(missing_ok=True)
         link.symlink_to(work)
@@ -107,31 +107,38 @@ def found_everywhere(work: Path, state: Path) -> Iterator[None]:
                 link.unlink()
 
 
-def _note_of(data: Path, state: Path) -> Path:
-    return state / _NOTED / f"{hashlib.sha256(os.fsencode(data.resolve())).hexdigest()}.json"
+def _registry_file(data: Path, state: Path) -> Path:
+    return state / _REGISTRY_FOLDER / f"{hashlib.sha256(os.fsencode(data.resolve())).hexdigest()}.json"
 
 
-def _own(state: Path) -> set[Addresses]:
-    """Return the addresses of the user's platforms. Folders may have moved since they were noted."""
+def _trusted_addresses(state: Path) -> set[Addresses]:
+    """Return the addresses of trusted platforms. Their folders may have moved since they registered."""
     running = state / _RUNNING / "run"
-    # Earlier versions note nothing, so the link has to do. It stays if a platform is killed.
-    places = [_CHECKOUT / _DATA, state / "run", *([] if _note_of(running, state).exists() else [running])]
-    files = [*(state / _NOTED).glob("*.json"), *(place / _ADDRESSES for place in places)]
-    return {found for file in files if (found := _read(file))}
+    # Older versions do not register, so the symlink is trusted instead. It remains if a platform is killed.
+    data_folders = [
+        _CHECKOUT / _DATA,
+        state / "run",
+        *([] if _registry_file(running, state).exists() else [running]),
+    ]
+    files = [
+        *(state / _REGISTRY_FOLDER).glob("*.json"),
+        *(data_folder / _ADDRESSES for data_folder in data_folders),
+    ]
+    return {addresses for file in files if (addresses := _read(file))}
 
 
-def _platforms(folder: Path, state: Path) -> Iterator[tuple[Path, Addresses]]:
+def _discover(folder: Path, state: Path) -> Iterator[tuple[Path, Addresses]]:
     """Yield data folders and addresses of platforms whose token this user can read, the nearest first."""
-    around = (each / _DATA for each in (folder, *folder.parents, _CHECKOUT))
-    for data in (*around, state / _RUNNING / "run", state / "run"):
-        if (found := _read(data / _ADDRESSES)) and os.access(data / TOKEN, os.R_OK):
-            yield data, found
+    enclosing = (parent / _DATA for parent in (folder, *folder.parents, _CHECKOUT))
+    for data in (*enclosing, state / _RUNNING / "run", state / "run"):
+        if (addresses := _read(data / _ADDRESSES)) and os.access(data / TOKEN, os.R_OK):
+            yield data, addresses
 
 
 def _read(file: Path) -> Addresses | None:
-    """Return the addresses in a file; None without a service, as in the first moments of a platform."""
+    """Return the addresses in a file; None if it has no service address yet, as during startup."""
     with contextlib.suppress(OSError, ValueError, RecursionError):
-        found = json.loads(file.read_text()) if file.is_file() else None
-        if isinstance(found, dict) and found.get("service"):
-            return Addresses(str(found["service"]), str(found.get("api") or ""))
+        document = json.loads(file.read_text()) if file.is_file() else None
+        if isinstance(document, dict) and document.get("service"):
+            return Addresses(str(document["service"]), str(document.get("api") or ""))
     return None

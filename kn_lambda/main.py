@@ -12,28 +12,28 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-def main(words: Sequence[str] | None = None) -> int:
+def main(argv: Sequence[str] | None = None) -> int:
     """Run a command and return the exit status."""
-    words = list(sys.argv[1:] if words is None else words)
-    if words[:1] == ["help"]:
-        words = [*words[1:], "--help"]
-    if not words or words[0] in ("-h", "--help"):
-        return _printed(overview())
+    argv = list(sys.argv[1:] if argv is None else argv)
+    if argv[:1] == ["help"]:
+        argv = [*argv[1:], "--help"]
+    if not argv or argv[0] in ("-h", "--help"):
+        return _print(overview())
     from kn_lambda import platform_code
 
-    platform_code.use()
-    if words[0] == "--version":
+    platform_code.add_to_import_path()
+    if argv[0] == "--version":
         from kn_lambda.commands.version import overview as version
 
-        return _printed(version())
-    if words[0] == "__complete":  # Asked by the scripts of `completion`.
-        from kn_lambda.commands.completion import print_offers
+        return _print(version())
+    if argv[0] == "__complete":  # Asked by the scripts of `completion`.
+        from kn_lambda.commands.completion import print_suggestions
 
-        return print_offers(words[1:])
+        return print_suggestions(argv[1:])
     from kn_lambda.errors import CommandError
 
     try:
-        return _carried_out(words)
+        return _dispatch(argv)
     except CommandError as error:
         from kn_lambda.output import Output
 
@@ -41,52 +41,58 @@ def main(words: Sequence[str] | None = None) -> int:
         return error.status
 
 
-def _carried_out(words: list[str]) -> int:
-    command, rest = _command(words)
-    _, does = COMMANDS[command]
-    if not does:
-        return _printed(overview(command))
+def _dispatch(argv: list[str]) -> int:
+    command, rest = _resolve_command(argv)
+    _, target = COMMANDS[command]
+    if not target:
+        return _print(overview(command))
     if command == "env":  # The remaining arguments belong to another program.
         from kn_lambda.commands.env import env
 
         return env(rest)
-    from kn_lambda.flags import parser
+    from kn_lambda.flags import build_parser
 
-    given = parser(command).parse_intermixed_args(rest)
-    if not {"name", "build", "all"}.isdisjoint(vars(given)):
-        from kn_lambda.function_names import complete
+    args = build_parser(command).parse_intermixed_args(rest)
+    if not {"name", "build", "all"}.isdisjoint(vars(args)):
+        from kn_lambda.function_names import fill_default_name
 
-        complete(given)
-    return _run(does, given)
+        fill_default_name(args)
+    return _run(target, args)
 
 
-def _command(words: list[str]) -> tuple[str, list[str]]:
+def _resolve_command(argv: list[str]) -> tuple[str, list[str]]:
     """Return the command and its arguments. Raises CommandError."""
-    name = ALIASES.get(words[0], words[0])
-    if name == "env" and (both := " ".join(words[:2])) in COMMANDS:
-        return both, words[2:]  # the others are the engine's
+    name = ALIASES.get(argv[0], argv[0])
+    if name == "env" and (subcommand := " ".join(argv[:2])) in COMMANDS:
+        return subcommand, argv[2:]  # Other subcommands belong to the engine.
     if name in COMMANDS and COMMANDS[name][1]:
-        return name, words[1:]
-    if name in COMMANDS and (not words[1:] or words[1] in ("-h", "--help")):
+        return name, argv[1:]
+    if name in COMMANDS and (not argv[1:] or argv[1] in ("-h", "--help")):
         return name, []
-    within = f"{name} " if name in COMMANDS else ""
-    said = words[1] if within else words[0]
-    found = ALIASES.get(f"{within}{said}", f"{within}{said}")
-    if within and found in COMMANDS:
-        return found, words[2:]
+    group_prefix = f"{name} " if name in COMMANDS else ""
+    word = argv[1] if group_prefix else argv[0]
+    command = ALIASES.get(f"{group_prefix}{word}", f"{group_prefix}{word}")
+    if group_prefix and command in COMMANDS:
+        return command, argv[2:]
     from difflib import get_close_matches
 
     from kn_lambda.errors import CommandError, Exit
 
-    if said.startswith("-"):
-        raise CommandError(f"{said} must come after the command", Exit.MISUSED, f"{within}--help")
-    known = [one[len(within) :] for one in (*COMMANDS, *ALIASES) if one.startswith(within)]
-    near = get_close_matches(said, known, 1)
-    meant = f"; did you mean {near[0]}?" if near else ""
-    raise CommandError(f'unknown command "{within}{said}"{meant}', Exit.MISUSED, f"{within}--help")
+    if word.startswith("-"):
+        raise CommandError(f"{word} must come after the command", Exit.MISUSED, f"{group_prefix}--help")
+    candidates = [
+        candidate[len(group_prefix) :]
+        for candidate in (*COMMANDS, *ALIASES)
+        if candidate.startswith(group_prefix)
+    ]
+    matches = get_close_matches(word, candidates, 1)
+    suggestion = f"; did you mean {matches[0]}?" if matches else ""
+    raise CommandError(
+        f'unknown command "{group_prefix}{word}"{suggestion}', Exit.MISUSED, f"{group_prefix}--help"
+    )
 
 
-def _run(does: str, given: Namespace) -> int:
+def _run(target: str, args: Namespace) -> int:
     import os
     from importlib import import_module
     from io import TextIOWrapper
@@ -94,30 +100,30 @@ def _run(does: str, given: Namespace) -> int:
     from kn_lambda.errors import CommandError, Exit
     from kn_lambda.output import Output
 
-    if isinstance(sys.stdout, TextIOWrapper):  # Texts of users may have halves of characters.
+    if isinstance(sys.stdout, TextIOWrapper):  # User data may contain lone surrogates.
         sys.stdout.reconfigure(errors="backslashreplace")
-    output = Output(format=given.output, quiet=given.quiet, colour=given.color)
-    module, _, function = does.partition(":")
+    output = Output(format=args.output, quiet=args.quiet, colour=args.color)
+    module, _, function = target.partition(":")
     try:
         return int(
-            getattr(import_module(f"kn_lambda.commands.{module}"), function)(given, output) or Exit.DONE
+            getattr(import_module(f"kn_lambda.commands.{module}"), function)(args, output) or Exit.DONE
         )
     except CommandError:
         raise
-    except KeyboardInterrupt as end:
-        output.say("\n".join(["", *map(str, end.args)]))
+    except KeyboardInterrupt as interrupt:
+        output.info("\n".join(["", *map(str, interrupt.args)]))
         return Exit.INTERRUPTED
     except BrokenPipeError:  # The reader of the output has closed it.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.DONE
     except Exception as error:
-        if given.verbose:
+        if args.verbose:
             raise
-        output.say(f"{output.paint('red', 'error')}: {type(error).__name__}: {error}")
-        output.say("  this is a bug in kn-lambda; run it again with --verbose for details")
+        output.info(f"{output.colorize('red', 'error')}: {type(error).__name__}: {error}")
+        output.info("  this is a bug in kn-lambda; run it again with --verbose for details")
         return Exit.DEFECT
 
 
-def _printed(text: str) -> int:
+def _print(text: str) -> int:
     sys.stdout.write(f"{text}\n")
     return 0

@@ -1,7 +1,7 @@
-"""Finds and sends what a function needs of the monorepo around its folder.
+"""Finds the parts of a monorepo that a function needs in its upload.
 
-Packages name each other by their paths, or as members of a workspace, and sources import files of the folders
-above. They go as they lie in the Git repository, with a file that tells the service which folder is the
+Packages reference each other by path or as workspace members, and sources import files from parent folders.
+The upload keeps the repository's layout. A marker file tells the control plane which folder is the
 function's.
 """
 
@@ -20,31 +20,31 @@ from automation.source.handler_files import InvalidManifest
 from automation.source.monorepos import FOLDER_FILE, python_local_paths, workspace_packages
 from automation.source.nodejs_project import LOCKS
 from automation.source.python import PROJECT, read_toml
-from kn_lambda.gitignore import named_in, repository_of, sent
-from kn_lambda.imports_above import search
+from kn_lambda.gitignore import references_in, repository_of, uploadable_files
+from kn_lambda.imports_above import find_parent_imports
 from kn_lambda.package_json import (
     MANIFEST,
-    READ_BY_TOOLS,
+    PACKAGE_MANAGER_FILES,
     dependencies_of,
-    matching,
-    members_of,
-    package_of,
-    workspace_of,
+    match_members,
+    read_package,
+    workspace_members,
+    workspace_patterns,
 )
-from kn_lambda.project_files import Contents, contents_of
+from kn_lambda.project_files import Contents, collect_contents
 
-_PYTHON: Final = ("pyproject.toml", "requirements.txt", "Pipfile")
-_TOP_OF_UV: Final = ("pyproject.toml", "uv.lock", "uv.toml", ".python-version")
-_TOP_OF_GO: Final = ("go.work", "go.work.sum")
+_PYTHON_MANIFESTS: Final = ("pyproject.toml", "requirements.txt", "Pipfile")
+_UV_ROOT_FILES: Final = ("pyproject.toml", "uv.lock", "uv.toml", ".python-version")
+_GO_ROOT_FILES: Final = ("go.work", "go.work.sum")
 _PATH: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
 
 
 @dataclass
-class Beside:
-    """What is needed around the function's folder."""
+class MonorepoDependencies:
+    """The files and folders that a function needs outside its own folder."""
 
     packages: list[Path] = field(default_factory=list)
-    """Folders, to be sent as a whole."""
+    """Folders that are uploaded entirely."""
     files: list[Path] = field(default_factory=list)
     """Single files."""
     installed: list[Path] = field(default_factory=list)
@@ -52,193 +52,228 @@ class Beside:
 
     @property
     def is_needed(self) -> bool:
-        """Whether the function needs anything there."""
+        """Whether the function needs anything outside its folder."""
         return bool(self.packages or self.files)
 
-    def top(self, folder: Path) -> Path:
-        """Return the folder that has all of it, and the function's."""
+    def common_root(self, folder: Path) -> Path:
+        """Return the folder that contains the function and all its dependencies."""
         return Path(os.path.commonpath([folder, *self.packages, *(file.parent for file in self.files)]))
 
 
-def beside(folder: Path, files: Iterable[Path] = ()) -> Beside:
-    """Return what a function in this folder needs around it; nothing outside of its Git repository.
+def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDependencies:
+    """Return what a function needs outside its folder, within its Git repository.
 
-    `files` are the function's own, whose imports are followed.
+    `files` are the function's own files, whose imports are followed.
     """
-    folder, found = folder.resolve(), Beside()
+    folder, dependencies = folder.resolve(), MonorepoDependencies()
     repository = repository_of(folder)
     if repository is None or not folder.is_dir():
-        return found
-    imported = search(folder, [path.resolve() for path in files], _searched(folder, repository))
-    files_above = [each for each in imported.settings if not each.is_relative_to(folder)]
+        return dependencies
+    imported = find_parent_imports(
+        folder, [path.resolve() for path in files], _searchable_parents(folder, repository)
+    )
+    parent_files = [item for item in imported.settings if not item.is_relative_to(folder)]
     for source in imported.sources:
-        place = source if source.is_dir() else source.parent
-        if not folder.is_relative_to(place):
-            found.packages += [] if place in found.packages else [place]
+        location = source if source.is_dir() else source.parent
+        if not folder.is_relative_to(location):
+            dependencies.packages += [] if location in dependencies.packages else [location]
         elif source.is_file():
-            files_above.append(source)
-    for home, patterns in imported.homes.items():
-        files_above += _there(home, patterns)
-    # Lists of packages name others, and Go's sources what is compiled in. Other manifests are read below.
-    for file in files_above:
-        names = named_in(file.name, file) if file.suffix in (".go", ".txt", ".toml") else ()
-        for place in [(file.parent / name).resolve() for name in names]:
-            if place.is_dir() and not folder.is_relative_to(place) and place.is_relative_to(repository):
-                found.packages += [] if place in found.packages else [place]
-            elif place.is_file() and place not in files_above:
-                files_above.append(place)
-    found.files, found.installed = sent(repository, files_above), [*imported.homes]
-    read = [folder, *imported.homes, *found.packages]
-    for package in read:
+            parent_files.append(source)
+    for project_root, patterns in imported.homes.items():
+        parent_files += _existing_files(project_root, patterns)
+    # Requirements files reference other files, and Go sources embed files. Other manifests are read below.
+    for file in parent_files:
+        names = references_in(file.name, file) if file.suffix in (".go", ".txt", ".toml") else ()
+        for location in [(file.parent / name).resolve() for name in names]:
+            if (
+                location.is_dir()
+                and not folder.is_relative_to(location)
+                and location.is_relative_to(repository)
+            ):
+                dependencies.packages += [] if location in dependencies.packages else [location]
+            elif location.is_file() and location not in parent_files:
+                parent_files.append(location)
+    dependencies.files, dependencies.installed = uploadable_files(repository, parent_files), [*imported.homes]
+    queue = [folder, *imported.homes, *dependencies.packages]
+    for package in queue:
         try:
-            needs = list(needs_of(package, repository, is_home=package in imported.homes))
+            needs = list(package_needs(package, repository, is_home=package in imported.homes))
         except (InvalidManifest, ValueError):
-            continue  # The service says what is wrong with it, or the package manager.
-        for place in [path.resolve() for each in needs for path in each.packages]:
-            around = not place.is_relative_to(folder) and not folder.is_relative_to(place)
-            if place.is_dir() and place.is_relative_to(repository) and around and place not in read:
-                for each in (read, found.packages, found.installed):
-                    each.append(place)
-        found.files += [file for each in needs for file in each.files if file not in found.files]
-    return found
+            continue  # The control plane or the package manager reports the error.
+        for location in [path.resolve() for item in needs for path in item.packages]:
+            is_outside = not location.is_relative_to(folder) and not folder.is_relative_to(location)
+            if (
+                location.is_dir()
+                and location.is_relative_to(repository)
+                and is_outside
+                and location not in queue
+            ):
+                for item in (queue, dependencies.packages, dependencies.installed):
+                    item.append(location)
+        dependencies.files += [
+            file for item in needs for file in item.files if file not in dependencies.files
+        ]
+    return dependencies
 
 
-def _searched(folder: Path, repository: Path) -> list[Path]:
-    """Return the folders above, up to the repository's top and below the user's home."""
+def _searchable_parents(folder: Path, repository: Path) -> list[Path]:
+    """Return the parent folders up to the repository root, and below the user's home."""
     home = Path.home().resolve()
     return [
-        each for each in folder.parents if each.is_relative_to(repository) and not home.is_relative_to(each)
+        parent
+        for parent in folder.parents
+        if parent.is_relative_to(repository) and not home.is_relative_to(parent)
     ]
 
 
-def joined(
+def merge_contents(
     folder: Path,
-    own: Contents,
-    around: Beside,
-    made: Path,
+    contents: Contents,
+    dependencies: MonorepoDependencies,
+    work_dir: Path,
     running: Callable[[], Collection[str]] = tuple,
 ) -> Contents:
-    """Return the function's contents with what it needs around it.
+    """Return the function's contents together with its monorepo dependencies.
 
-    `made` is a folder for a file of ours; `running` returns the files that the function has now.
+    `work_dir` receives the marker file. `running` returns the files of the deployed function.
     """
     folder = folder.resolve()
-    top = around.top(folder)
-    (made / FOLDER_FILE).write_text(folder.relative_to(top).as_posix() + "\n")
+    root = dependencies.common_root(folder)
+    (work_dir / FOLDER_FILE).write_text(folder.relative_to(root).as_posix() + "\n")
     files = {
-        FOLDER_FILE: made / FOLDER_FILE,
-        **{file.relative_to(top).as_posix(): file for file in around.files},
+        FOLDER_FILE: work_dir / FOLDER_FILE,
+        **{file.relative_to(root).as_posix(): file for file in dependencies.files},
     }
 
-    def has(package: Path) -> Collection[str]:
-        start = f"{os.path.relpath(package, folder)}/"
-        return {name.removeprefix(start) for name in running() if name.startswith(start)}
+    def deployed_files(package: Path) -> Collection[str]:
+        prefix = f"{os.path.relpath(package, folder)}/"
+        return {name.removeprefix(prefix) for name in running() if name.startswith(prefix)}
 
     packages = {
-        package: contents_of(package, is_function=False, running=partial(has, package))
-        for package in around.packages
+        package: collect_contents(package, is_function=False, running=partial(deployed_files, package))
+        for package in dependencies.packages
     }
-    parts = {folder: own, **packages}
-    for place, part in parts.items():
-        files |= {f"{place.relative_to(top).as_posix()}/{name}": path for name, path in part.files.items()}
-    shown = {os.path.relpath(package, folder): part.told for package, part in packages.items()}
+    by_folder = {folder: contents, **packages}
+    for directory, folder_contents in by_folder.items():
+        files |= {
+            f"{directory.relative_to(root).as_posix()}/{name}": path
+            for name, path in folder_contents.files.items()
+        }
+    summaries = {
+        os.path.relpath(package, folder): folder_contents.notices
+        for package, folder_contents in packages.items()
+    }
     return replace(
-        own,
+        contents,
         files=dict(sorted(files.items())),
-        linked=[*own.linked, *shown, *(os.path.relpath(file, folder) for file in around.files)],
-        told_beside=[f"{package}: {told}" for package, told in shown.items() if told],
+        linked=[
+            *contents.linked,
+            *summaries,
+            *(os.path.relpath(file, folder) for file in dependencies.files),
+        ],
+        told_beside=[f"{package}: {summary}" for package, summary in summaries.items() if summary],
     )
 
 
 @dataclass(frozen=True)
-class Needs:
-    """What one package needs of the folders around it."""
+class PackageNeeds:
+    """What one package needs outside its own folder."""
 
     packages: Sequence[Path] = ()
-    """Folders, as a whole."""
+    """Entire folders."""
     files: Sequence[Path] = ()
     """Files of the workspace, which its tool reads."""
 
 
-def needs_of(package: Path, repository: Path, *, is_home: bool = False) -> Iterator[Needs]:
-    """Yield what a package's manifests name, for each language that it has manifests of.
+def package_needs(package: Path, repository: Path, *, is_home: bool = False) -> Iterator[PackageNeeds]:
+    """Yield what a package's manifests reference, for each language that it uses.
 
-    With `is_home` they count for a folder below, and the package may be the top of a workspace.
+    With `is_home`, the manifests apply to a subfolder, and the package may be a workspace root.
     """
-    above = [each for each in package.parents if each.is_relative_to(repository)]
-    above = [package, *above] if is_home else above
-    if any((package / name).is_file() for name in _PYTHON):
-        yield from _of_python(package, above)
+    parents = [parent for parent in package.parents if parent.is_relative_to(repository)]
+    parents = [package, *parents] if is_home else parents
+    if any((package / name).is_file() for name in _PYTHON_MANIFESTS):
+        yield from _python_needs(package, parents)
     if (package / "package.json").is_file():
-        yield from _of_node(package, above)
+        yield from _nodejs_needs(package, parents)
     if (package / "go.mod").is_file():
-        yield from _of_go(package, above)
+        yield from _go_needs(package, parents)
 
 
-def _of_python(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
+def _python_needs(package: Path, parents: Iterable[Path]) -> Iterator[PackageNeeds]:
 
-    manifests = {name: (package / name).read_bytes() for name in _PYTHON if (package / name).is_file()}
-    yield Needs([package / path for _, path in python_local_paths(manifests)])
-    for top in above:
-        if workspace := _table(_project(top), "tool", "uv", "workspace"):
-            members = matching(top, workspace.get("members", ()), workspace.get("exclude", ()), PROJECT)
-            if package in (top, *members):
-                wanted = set(map(canonicalize_name, workspace_packages(manifests)))
-                names = {each: _table(_project(each), "project").get("name") for each in members}
+    manifests = {
+        name: (package / name).read_bytes() for name in _PYTHON_MANIFESTS if (package / name).is_file()
+    }
+    yield PackageNeeds([package / path for _, path in python_local_paths(manifests)])
+    for root in parents:
+        if workspace := _table(_read_pyproject(root), "tool", "uv", "workspace"):
+            members = match_members(root, workspace.get("members", ()), workspace.get("exclude", ()), PROJECT)
+            if package in (root, *members):
+                required = set(map(canonicalize_name, workspace_packages(manifests)))
+                names = {member: _table(_read_pyproject(member), "project").get("name") for member in members}
                 # uv reads the manifests of all members, and compares them with its lock.
-                files = [*_there(top, _TOP_OF_UV), *(each / "pyproject.toml" for each in members)]
-                yield Needs(
-                    [each for each in members if canonicalize_name(str(names[each])) in wanted], files
+                files = [
+                    *_existing_files(root, _UV_ROOT_FILES),
+                    *(member / "pyproject.toml" for member in members),
+                ]
+                yield PackageNeeds(
+                    [member for member in members if canonicalize_name(str(names[member])) in required], files
                 )
             return
 
 
-def _project(folder: Path) -> Mapping[str, Any]:
+def _read_pyproject(folder: Path) -> Mapping[str, Any]:
 
     path = folder / PROJECT
     return read_toml({PROJECT: path.read_bytes()}, PROJECT) if path.is_file() else {}
 
 
-def _of_node(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
+def _nodejs_needs(package: Path, parents: Iterable[Path]) -> Iterator[PackageNeeds]:
 
-    wanted = dependencies_of(package)
-    yield Needs([package / match[1] for said in wanted.values() if (match := _PATH.fullmatch(str(said)))])
-    for top in above:
-        if workspace_of(top):
-            members = members_of(top)
-            needed = [each for each in members if package_of(each).get("name") in wanted]
-            # A function without packages needs nothing of it, and one with a lock of its own is for itself.
-            alone = package != top and any((package / lock).is_file() for lock in LOCKS)
-            if package in (top, *members) and wanted and not alone:
-                # The top's lock has the versions of all members, and names their manifests.
-                files = [*_there(top, READ_BY_TOOLS), *(each / MANIFEST for each in members)]
-                yield Needs(needed, files)
+    dependencies = dependencies_of(package)
+    yield PackageNeeds(
+        [package / match[1] for version in dependencies.values() if (match := _PATH.fullmatch(str(version)))]
+    )
+    for root in parents:
+        if workspace_patterns(root):
+            members = workspace_members(root)
+            needed = [member for member in members if read_package(member).get("name") in dependencies]
+            # A function does not need the workspace if it has no dependencies, or has its own lock file.
+            is_standalone = package != root and any((package / lock).is_file() for lock in LOCKS)
+            if package in (root, *members) and dependencies and not is_standalone:
+                # The root lock file has the versions of all members, and references their manifests.
+                files = [
+                    *_existing_files(root, PACKAGE_MANAGER_FILES),
+                    *(member / MANIFEST for member in members),
+                ]
+                yield PackageNeeds(needed, files)
             return
 
 
-def _of_go(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
+def _go_needs(package: Path, parents: Iterable[Path]) -> Iterator[PackageNeeds]:
 
     if (package / "vendor").is_dir():
         return
-    yield Needs(
+    yield PackageNeeds(
         [
             package / path
             for path in referenced_folders({"go.mod": (package / "go.mod").read_bytes()}, "go.mod")
         ]
     )
-    for top in above:
-        if (top / "go.work").is_file():
+    for root in parents:
+        if (root / "go.work").is_file():
             modules = [
-                top / path
-                for path in referenced_folders({"go.work": (top / "go.work").read_bytes()}, "go.work")
+                root / path
+                for path in referenced_folders({"go.work": (root / "go.work").read_bytes()}, "go.work")
             ]
-            if package in [each.resolve() for each in modules]:
-                yield Needs(modules, _there(top, _TOP_OF_GO))
+            if package in [module.resolve() for module in modules]:
+                yield PackageNeeds(modules, _existing_files(root, _GO_ROOT_FILES))
             return
 
 
-def _there(folder: Path, patterns: Iterable[str]) -> list[Path]:
-    return [path for each in patterns for path in sorted(folder.glob(each)) if path.is_file()]
+def _existing_files(folder: Path, patterns: Iterable[str]) -> list[Path]:
+    return [path for pattern in patterns for path in sorted(folder.glob(pattern)) if path.is_file()]
 
 
 def _table(document: Any, *names: str) -> dict[str, Any]:

@@ -1,6 +1,6 @@
-"""Results on standard output, messages on standard error.
+"""Prints results to standard output and messages to standard error.
 
-On a terminal, control characters in texts of users and functions are escaped.
+Control characters in text from users and functions are escaped.
 """
 
 import json
@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final, TextIO
 
 from kn_lambda.errors import CommandError
-from kn_lambda.hints import copyable
+from kn_lambda.hints import make_copyable
 
 if TYPE_CHECKING:
     from automation.logs.lines import Message
@@ -27,15 +27,15 @@ NAME: Final = "name"
 _COLOURS: Final = {"red": 31, "green": 32, "yellow": 33, "bold": 1, "dim": 2}
 
 _CONTROLS: Final = {"Cc", "Cs", "Zl", "Zp"}
-"""Categories of control characters, lone surrogates and separators of lines.
+"""Unicode categories of control characters, lone surrogates and line separators.
 
-Other characters without a picture of their own stay: emoji and many scripts are joined by them.
+Other invisible characters are kept, because emoji and many scripts use them as joiners.
 """
-_TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
+_BIDI_CONTROLS: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
 """Classes of characters that change the direction of the text after them."""
-_NARROWEST: Final = 30
-"""Characters of a column; a narrower one is put below its row."""
-_FEW: Final = 6
+_MIN_COLUMN_WIDTH: Final = 30
+"""A last column that would be narrower is printed below its row."""
+_MAX_LISTED_NAMES: Final = 6
 
 
 @dataclass
@@ -56,10 +56,10 @@ class Output:
         elif self.format == YAML:
             import yaml
 
-            plain = json.loads(json.dumps(data))  # YAML knows no subclasses of dict
+            plain = json.loads(json.dumps(data))  # YAML cannot represent dict subclasses.
             yaml.safe_dump(plain, self.out, sort_keys=False, allow_unicode=True)
         elif self.format == NAME:
-            self.out.writelines(f"{shown(name)}\n" for name in names)
+            self.out.writelines(f"{sanitize(name)}\n" for name in names)
         elif text:
             self.out.write(text.rstrip("\n") + "\n")
         self.out.flush()
@@ -70,17 +70,17 @@ class Output:
         self.out.write((text if plain else json.dumps(data, ensure_ascii=False)) + "\n")
         self.out.flush()
 
-    def say(self, text: str) -> None:
+    def info(self, text: str) -> None:
         """Print a message for the user."""
         if not self.quiet:
-            self.err.write(copyable(text) + "\n")
+            self.err.write(make_copyable(text) + "\n")
             self.err.flush()
 
-    def paint(self, colour: str, text: str, stream: TextIO | None = None) -> str:
+    def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:
         """Return the text in a colour if the stream shows colours."""
-        return f"\x1b[{_COLOURS[colour]}m{text}\x1b[0m" if text and self.coloured(stream) else text
+        return f"\x1b[{_COLOURS[colour]}m{text}\x1b[0m" if text and self.supports_color(stream) else text
 
-    def coloured(self, stream: TextIO | None = None) -> bool:
+    def supports_color(self, stream: TextIO | None = None) -> bool:
         """Return whether a stream shows colours."""
         if self.colour != "auto":
             return self.colour == "always"
@@ -88,101 +88,109 @@ class Output:
         return (stream or self.err).isatty() and not plain
 
     def error(self, error: CommandError, about: str = "") -> None:
-        """Say an error with its remedy, however quiet the command is."""
-        loud = Output(colour=self.colour)
-        loud.say(f"{loud.paint('red', 'error')}: {about and f'{about}: '}{shown_lines(error.message)}")
+        """Print an error and its remedy, also with --quiet."""
+        stderr = Output(colour=self.colour)
+        stderr.info(
+            f"{stderr.colorize('red', 'error')}: {about and f'{about}: '}{sanitize_lines(error.message)}"
+        )
         if error.hint:
-            loud.say(f"  {error.remedy}")
+            stderr.info(f"  {error.remedy}")
 
     def warn(self, text: str) -> None:
         """Print a warning, also with --quiet. It does not change the exit status."""
-        loud = Output(colour=self.colour, err=self.err)
-        loud.say(f"{loud.paint('yellow', 'warning')}: {shown_lines(text)}")
+        stderr = Output(colour=self.colour, err=self.err)
+        stderr.info(f"{stderr.colorize('yellow', 'warning')}: {sanitize_lines(text)}")
 
-    def logged(self, message: "Message") -> str:
+    def format_log_message(self, message: "Message") -> str:
         """Return a function's log message, with further lines for an error's trace."""
-        text = shown_lines("\n".join(filter(None, (message.text, message.stack))))
-        level = self.paint("red" if message.is_error else "dim", message.level)
+        text = sanitize_lines("\n".join(filter(None, (message.text, message.stack))))
+        level = self.colorize("red" if message.is_error else "dim", message.level)
         return f"{level}: {text}" if level else text
 
     def age(self, moment: str | None) -> str:
-        """Return the age of a time of RFC 3339; without a terminal the time itself."""
+        """Return the age of an RFC 3339 timestamp; without a terminal, the timestamp itself."""
         if not moment or not self.out.isatty():
             return moment or ""
         from automation.functions import texts
 
         return texts.format_age(moment, datetime.now(UTC))
 
-    def when(self, moment: str | None) -> str:
-        """Return a time of RFC 3339 as people say it, past or to come; without a terminal the time itself."""
+    def format_time(self, moment: str | None) -> str:
+        """Return an RFC 3339 timestamp as a relative time; without a terminal, the timestamp itself."""
         if not moment or not self.out.isatty():
-            return second(moment)
+            return truncate_to_seconds(moment)
         from automation.functions import texts
 
         now = datetime.now(UTC)
-        is_ahead = datetime.fromisoformat(moment) > now + timedelta(seconds=1)
-        return texts.format_future_time(moment, now) if is_ahead else texts.format_past_time(moment, now)
+        is_future = datetime.fromisoformat(moment) > now + timedelta(seconds=1)
+        return texts.format_future_time(moment, now) if is_future else texts.format_past_time(moment, now)
 
 
-def shown(text: object) -> str:
-    """Return a text for one line: what would change the terminal or turn the text around is escaped."""
-    return "".join(one.encode("unicode_escape").decode() if _is_control(one) else one for one in str(text))
+def sanitize(text: object) -> str:
+    """Escape control and bidirectional characters, for display on one line."""
+    return "".join(
+        character.encode("unicode_escape").decode() if _is_control(character) else character
+        for character in str(text)
+    )
 
 
-def shown_lines(text: object) -> str:
-    """Return a text that may have several lines, such as a compiler's, likewise."""
-    return "\n".join(map(shown, str(text).splitlines()))
+def sanitize_lines(text: object) -> str:
+    """Escape control and bidirectional characters in each line of a multi-line string."""
+    return "\n".join(map(sanitize, str(text).splitlines()))
 
 
-def _is_control(letter: str) -> bool:
-    if letter.isprintable() or letter == "\t":
+def _is_control(character: str) -> bool:
+    if character.isprintable() or character == "\t":
         return False
-    return unicodedata.category(letter) in _CONTROLS or unicodedata.bidirectional(letter) in _TURNING
+    return (
+        unicodedata.category(character) in _CONTROLS or unicodedata.bidirectional(character) in _BIDI_CONTROLS
+    )
 
 
-def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    """Return lines in columns; nothing without rows. Empty cells and None are dashes.
+def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    """Format rows as a table; empty without rows. Empty cells and None become dashes.
 
-    On a terminal the last column goes on below itself; lines in files and pipes stay whole.
+    The last column wraps on a terminal. Lines in files and pipes are not wrapped.
     """
-    lines = [list(head), *([shown("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
+    lines = [list(header), *([sanitize("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
     if not lines[1:]:
         return ""
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    whole = ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
-    return "\n".join(_folded(line, sum(widths[:-1]) + 2 * (len(widths) - 1)) for line in whole)
+    formatted = ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
+    return "\n".join(_wrap_row(line, sum(widths[:-1]) + 2 * (len(widths) - 1)) for line in formatted)
 
 
-def _folded(line: str, margin: int) -> str:
-    """Return a line as wide as the terminal; what does not fit goes on behind the margin."""
+def _wrap_row(line: str, margin: int) -> str:
+    """Wrap a row to the terminal's width. Continuation lines are indented by `margin`."""
     columns = shutil.get_terminal_size().columns
     if len(line) <= columns or not sys.stdout.isatty():
         return line
     import textwrap
 
-    if columns - margin < _NARROWEST:
-        parts = textwrap.wrap(line[margin:], max(columns - 2, _NARROWEST), break_on_hyphens=False)
+    if columns - margin < _MIN_COLUMN_WIDTH:
+        parts = textwrap.wrap(line[margin:], max(columns - 2, _MIN_COLUMN_WIDTH), break_on_hyphens=False)
         return "\n  ".join([line[:margin].rstrip(), *parts])
     parts = textwrap.wrap(line[margin:], columns - margin, break_on_hyphens=False)
     return line[:margin] + ("\n" + " " * margin).join(parts)
 
 
-def pairs(found: Mapping[str, object]) -> str:
-    """Return names and values below each other, without empty values and None."""
-    said = {name: value for name, value in found.items() if value not in (None, "")}
-    width = max(map(len, said), default=0)
+def format_pairs(values: Mapping[str, object]) -> str:
+    """Format names and values in two columns, without empty values and None."""
+    present = {name: value for name, value in values.items() if value not in (None, "")}
+    width = max(map(len, present), default=0)
     indented = "\n" + " " * (width + 2)
     return "\n".join(
-        name.ljust(width) + "  " + shown_lines(value).replace("\n", indented) for name, value in said.items()
+        name.ljust(width) + "  " + sanitize_lines(value).replace("\n", indented)
+        for name, value in present.items()
     )
 
 
-def few(names: Sequence[str]) -> str:
-    """Return names for one line."""
-    more = len(names) - _FEW
-    return ", ".join(names[:_FEW]) + (f" and {more} more" if more > 0 else "")
+def summarize_names(names: Sequence[str]) -> str:
+    """Join names for one line, truncating a long list."""
+    more = len(names) - _MAX_LISTED_NAMES
+    return ", ".join(names[:_MAX_LISTED_NAMES]) + (f" and {more} more" if more > 0 else "")
 
 
-def second(moment: str | None) -> str:
-    """Return a time of RFC 3339 in UTC without its fraction."""
-    return f"{moment[:19]}Z" if moment else ""
+def truncate_to_seconds(timestamp: str | None) -> str:
+    """Return an RFC 3339 timestamp in UTC without fractional seconds."""
+    return f"{timestamp[:19]}Z" if timestamp else ""

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 MANIFEST: Final = "package.json"
-READ_BY_TOOLS: Final = (
+PACKAGE_MANAGER_FILES: Final = (
     *(MANIFEST, "package-lock.json", "npm-shrinkwrap.json", ".npmrc", "yarn.lock", ".yarnrc.yml"),
     *("pnpm-lock.yaml", "pnpm-workspace.yaml", ".yarn/patches/*", ".yarn/plugins/**/*", ".yarn/releases/*"),
 )
@@ -14,47 +14,49 @@ READ_BY_TOOLS: Final = (
 _GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies")
 
 
-def package_of(folder: Path) -> dict[str, Any]:
+def read_package(folder: Path) -> dict[str, Any]:
     """Return a folder's package.json; empty if it has none. Raises ValueError."""
     path = folder / MANIFEST
-    found = json.loads(path.read_text("utf-8-sig")) if path.is_file() else {}
-    return found if isinstance(found, dict) else {}
+    document = json.loads(path.read_text("utf-8-sig")) if path.is_file() else {}
+    return document if isinstance(document, dict) else {}
 
 
 def dependencies_of(folder: Path) -> dict[str, Any]:
-    """Return what a package needs to run: versions and places by name. Raises ValueError."""
-    tables = [package_of(folder).get(group) for group in _GROUPS]
-    return {name: said for table in tables if isinstance(table, dict) for name, said in table.items()}
+    """Return a package's runtime dependencies: versions or paths by name. Raises ValueError."""
+    tables = [read_package(folder).get(group) for group in _GROUPS]
+    return {name: version for table in tables if isinstance(table, dict) for name, version in table.items()}
 
 
-def workspace_of(folder: Path) -> list[str]:
-    """Return the patterns for the members of a workspace; empty if the folder is no top of one.
+def workspace_patterns(folder: Path) -> list[str]:
+    """Return a workspace's member patterns; empty if the folder is not a workspace root.
 
     Raises ValueError.
     """
-    said = package_of(folder).get("workspaces")
+    config = read_package(folder).get("workspaces")
     if (pnpm := folder / "pnpm-workspace.yaml").is_file():
         import yaml
 
         try:
-            said = yaml.safe_load(pnpm.read_text("utf-8-sig"))
+            config = yaml.safe_load(pnpm.read_text("utf-8-sig"))
         except yaml.YAMLError as error:
             raise ValueError(str(error)) from error
-    found = said.get("packages") if isinstance(said, dict) else said
-    return [str(each) for each in found] if isinstance(found, list) else []
+    patterns = config.get("packages") if isinstance(config, dict) else config
+    return [str(pattern) for pattern in patterns] if isinstance(patterns, list) else []
 
 
-def members_of(folder: Path) -> list[Path]:
+def workspace_members(folder: Path) -> list[Path]:
     """Return the folders of a workspace's packages. Raises ValueError."""
-    patterns = workspace_of(folder)
-    left_out = [each.removeprefix("!") for each in patterns if each.startswith("!")]
-    return matching(folder, [each for each in patterns if not each.startswith("!")], left_out, MANIFEST)
+    patterns = workspace_patterns(folder)
+    excluded = [pattern.removeprefix("!") for pattern in patterns if pattern.startswith("!")]
+    return match_members(
+        folder, [pattern for pattern in patterns if not pattern.startswith("!")], excluded, MANIFEST
+    )
 
 
-def matching(top: Path, patterns: Iterable[str], without: Iterable[str], manifest: str) -> list[Path]:
-    """Return the folders with a manifest that these patterns name."""
+def match_members(root: Path, patterns: Iterable[str], excluded: Iterable[str], manifest: str) -> list[Path]:
+    """Return the folders that match the patterns and contain a manifest."""
 
-    def found(said: Iterable[str]) -> set[Path]:
-        return {path for each in said for path in top.glob(each.removeprefix("./").rstrip("/"))}
+    def expand(globs: Iterable[str]) -> set[Path]:
+        return {path for member in globs for path in root.glob(member.removeprefix("./").rstrip("/"))}
 
-    return [each for each in sorted(found(patterns) - found(without)) if (each / manifest).is_file()]
+    return [member for member in sorted(expand(patterns) - expand(excluded)) if (member / manifest).is_file()]

@@ -1,4 +1,4 @@
-"""Events that change a function, and their plans: what would be there once they are carried out."""
+"""Sends events that change a function, and prints their plans and replies."""
 
 import shutil
 import textwrap
@@ -6,84 +6,86 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kn_lambda.client import Service, event
+from kn_lambda.client import Service, build_event
 from kn_lambda.errors import Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER
-from kn_lambda.output import Output, shown
+from kn_lambda.output import Output, sanitize
 
-COMMAND: Final = "io.knative.lambda.command."
+COMMAND_TYPE_PREFIX: Final = "io.knative.lambda.command."
 _LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
 """Labels of the plan lines whose `about` value in JSON output is different."""
 _MIN_WIDTH: Final = 40
-"""Characters of a line's text, however narrow the terminal is."""
+"""Minimum text width, even on a narrower terminal."""
 
 
-def change(service: Service, kind: str, data: Any, given: Namespace, name: str = "") -> dict[str, Any]:
+def send_change(service: Service, kind: str, data: Any, args: Namespace, name: str = "") -> dict[str, Any]:
     """Send a command and return its reply, or its plan with `--plan`. Raises CommandError."""
-    said = data if not given.reason else {**data, "reason": given.reason}
-    sent = event(
-        COMMAND + kind,
-        said,
-        id=given.id,
+    payload = data if not args.reason else {**data, "reason": args.reason}
+    cloud_event = build_event(
+        COMMAND_TYPE_PREFIX + kind,
+        payload,
+        id=args.id,
         subject=name,
-        dryrun=given.plan or None,
-        planid=given.plan_id or None,
+        dryrun=args.plan or None,
+        planid=args.plan_id or None,
     )
-    return service.send(sent).json()
+    return service.send(cloud_event).json()
 
 
-def told(answer: Mapping[str, Any], output: Output, names: list[str], service: Service | None = None) -> Exit:
+def print_reply(
+    reply: Mapping[str, Any], output: Output, names: list[str], service: Service | None = None
+) -> Exit:
     """Print the reply to a change, and return the exit status."""
-    for note in (answer.get("reply") or answer).get("notes", ()):
-        output.say(shown(note))
-    if answer["status"] == "planned":
-        show_plan(answer, output)
-        if gates := answer.get("gates"):
-            output.say(f"this change requires approval ({', '.join(gates)})")
-        if answer["changes"] or answer.get("configuration"):
-            output.say("  nothing was changed; to see every object and changed line of code: -o json")
-            output.say(f"  to apply exactly this plan: --plan-id {answer['plan_id']}")
-        if answer.get("can_be_tried") and all(line["about"] != "calls" for line in answer["summary"]):
-            output.say("  to run a replay test on recent invocations first: --try")
+    for note in (reply.get("reply") or reply).get("notes", ()):
+        output.info(sanitize(note))
+    if reply["status"] == "planned":
+        show_plan(reply, output)
+        if gates := reply.get("gates"):
+            output.info(f"this change requires approval ({', '.join(gates)})")
+        if reply["changes"] or reply.get("configuration"):
+            output.info("  nothing was changed; to see every object and changed line of code: -o json")
+            output.info(f"  to apply exactly this plan: --plan-id {reply['plan_id']}")
+        if reply.get("can_be_tried") and all(line["about"] != "calls" for line in reply["summary"]):
+            output.info("  to run a replay test on recent invocations first: --try")
         return Exit.DONE
-    if answer["status"] == "parked":
-        show_plan(answer, output)
-        output.say(f"pending approval ({', '.join(answer['gates'])})")
-        output.say(f"  next, as a different user: kn-lambda approve {answer['plan_id']}{as_another(service)}")
+    if reply["status"] == "parked":
+        show_plan(reply, output)
+        output.info(f"pending approval ({', '.join(reply['gates'])})")
+        output.info(f"  next, as a different user: kn-lambda approve {reply['plan_id']}{as_another(service)}")
         return Exit.WAITS
-    output.result(answer, shown(answer["message"]), names)
+    output.result(reply, sanitize(reply["message"]), names)
     return Exit.DONE
 
 
 def as_another(service: Service | None) -> str:
-    """Return the flag by which the user is a second person; only a platform on this machine has one."""
+    """Return the flag that switches to a second user. Only the local platform has one."""
     if service is None or "api" not in service.settings.cluster:
         return ""
     return f" --context {LOCAL if service.settings.context == REVIEWER else REVIEWER}"
 
 
 def show_plan(plan: Mapping[str, Any], output: Output) -> None:
-    """Print a plan; as JSON it has each object's properties, and the lines of code, too."""
-    output.result(plan, "\n".join(_lines(plan, output)), [str(plan["plan_id"])])
+    """Print a plan. The JSON format also has each object's properties and the changed code."""
+    output.result(plan, "\n".join(_format_plan(plan, output)), [str(plan["plan_id"])])
 
 
-def _lines(plan: Mapping[str, Any], output: Output) -> Iterator[str]:
-    found = plan.get("summary")
-    if found is None:  # of a service that is older than this command line
-        yield shown(plan["message"])
+def _format_plan(plan: Mapping[str, Any], output: Output) -> Iterator[str]:
+    summary = plan.get("summary")
+    if summary is None:  # Older control planes send no summary.
+        yield sanitize(plan["message"])
         return
-    if not found:
-        yield f"nothing would change: {shown((plan.get('reply') or plan)['message'])}"
-    labels = [_LABELS.get(line["about"], line["about"]) for line in found]
+    if not summary:
+        yield f"nothing would change: {sanitize((plan.get('reply') or plan)['message'])}"
+    labels = [_LABELS.get(line["about"], line["about"]) for line in summary]
     margin = max(map(len, labels), default=0) + 2
     width = max(shutil.get_terminal_size().columns - margin, _MIN_WIDTH)
-    about = ""
-    for label, line in zip(labels, found, strict=True):
-        title, about = label if label != about else "", label
-        text = shown(line["text"])
-        # Lines in files and pipes stay whole, so that they can be searched.
+    previous_label = ""
+    for label, line in zip(labels, summary, strict=True):
+        title, previous_label = label if label != previous_label else "", label
+        text = sanitize(line["text"])
+        # Lines in files and pipes are not wrapped, so that they can be searched.
         parts = textwrap.wrap(text, width, break_on_hyphens=False) if output.out.isatty() else [text]
         for part in parts:
-            colour = output.paint("yellow", part, output.out) if line["attention"] else part
-            yield title.ljust(margin) + colour
+            colored = output.colorize("yellow", part, output.out) if line["attention"] else part
+            yield title.ljust(margin) + colored
             title = ""

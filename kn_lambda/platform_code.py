@@ -8,15 +8,15 @@ from pathlib import Path
 from typing import Final
 
 _HERE: Final = Path(__file__).resolve().parent
-_PACKED: Final = _HERE / "_source"
-ROOT: Final = _PACKED if _PACKED.is_dir() else _HERE.parent
+_BUNDLED: Final = _HERE / "_source"
+ROOT: Final = _BUNDLED if _BUNDLED.is_dir() else _HERE.parent
 """Folder with `automation`, `runtimes`, `examples` and the other packages."""
 
-IS_CHECKOUT: Final = ROOT != _PACKED
+IS_CHECKOUT: Final = ROOT != _BUNDLED
 """Whether this is a checkout, or an editable install of one."""
 
 
-def use() -> None:
+def add_to_import_path() -> None:
     """Put the platform's packages on the import path. `main` does that before it imports a command."""
-    if sys.path[:1] != [str(ROOT)]:  # first: the current folder may have a `service.py` of its own
+    if sys.path[:1] != [str(ROOT)]:  # It must be first: the current folder may have its own `service.py`.
         sys.path.insert(0, str(ROOT))

@@ -1,4 +1,4 @@
-"""A port forwarding to the service in a cluster, which lives as long as the command."""
+"""Forwards a local port to the control plane in a cluster, for the duration of a command."""
 
 import queue
 import re
@@ -11,49 +11,49 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from kn_lambda.child_processes import tied
-from kn_lambda.errors import CommandError, Exit, NotReached
+from kn_lambda.child_processes import with_parent_death_signal
+from kn_lambda.errors import CommandError, Exit, UnreachableError
 
 _SERVICE: Final = "service/knative-lambda-builder"
-_LONGEST_PAUSE: Final = 15.0
+_MAX_BACKOFF_SECONDS: Final = 15.0
 _STARTING: Final = "pod is not running"
-"""What kubectl says while the service's only pod is replaced."""
-_START_SECONDS: Final = 60
+"""kubectl's error while the control plane's only pod is being replaced."""
+_STARTUP_TIMEOUT_SECONDS: Final = 60
 _BRIEF_SECONDS: Final = 10
-"""Duration up to which a forwarding that ends as the one before is not worth a line."""
-_FOR_DEVELOPERS: Final = re.compile(r"[EIW]\d{4} ")
-"""Beginning of kubectl's lines about its own code."""
+"""A repeated failure is not reported again if the tunnel lasted less than this."""
+_KLOG_PREFIX: Final = re.compile(r"[EIW]\d{4} ")
+"""Prefix of kubectl's internal log lines."""
 
 
 class Tunnel:
-    """`kubectl port-forward`. It ends with the pod that it leads to, and is then started again."""
+    """Runs `kubectl port-forward`, and restarts it when its pod goes away."""
 
-    def __init__(self, kube: Mapping[str, str], say: Callable[[str], None]) -> None:
-        """Start it, and wait until it takes connections. Raises CommandError if it never does."""
+    def __init__(self, kube: Mapping[str, str], notify: Callable[[str], None]) -> None:
+        """Start the tunnel and wait until it accepts connections. Raises CommandError on failure."""
         if not shutil.which("kubectl"):
             raise CommandError(
                 "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHED
             )
-        where = [f"--{name}={kube[name]}" for name in ("context", "namespace") if kube.get(name)]
-        self._command = ["kubectl", *where, "port-forward", _SERVICE]
-        self._say = say
+        flags = [f"--{name}={kube[name]}" for name in ("context", "namespace") if kube.get(name)]
+        self._command = ["kubectl", *flags, "port-forward", _SERVICE]
+        self._notify = notify
         self._lock = threading.Lock()
         self._closed = threading.Event()
         self._process: subprocess.Popen[str] | None = None
-        self._begun: queue.SimpleQueue[str | CommandError] = queue.SimpleQueue()
-        self._thread = threading.Thread(target=self._keep, daemon=True)
+        self._startup_result: queue.SimpleQueue[str | CommandError] = queue.SimpleQueue()
+        self._thread = threading.Thread(target=self._supervise, daemon=True)
         self._thread.start()
         try:
-            begun = self._begun.get()
-            if isinstance(begun, CommandError):
-                raise begun
+            result = self._startup_result.get()
+            if isinstance(result, CommandError):
+                raise result
         except BaseException:
             self.close()
             raise
-        self.url = f"http://{begun}"
+        self.url = f"http://{result}"
 
     def close(self) -> None:
-        """End it."""
+        """Stop the tunnel."""
         with self._lock:
             self._closed.set()
             if self._process:
@@ -61,52 +61,54 @@ class Tunnel:
         self._thread.join()
 
     def wait(self) -> None:
-        """Return when it is closed, which Ctrl-C does."""
+        """Block until the tunnel is closed, for example by Ctrl-C."""
         self._closed.wait()
 
-    def _keep(self) -> None:
-        """Start it again whenever it ends, on the same port."""
-        address, told, pause = "", "", 0.0
-        latest = time.monotonic() + _START_SECONDS
+    def _supervise(self) -> None:
+        """Restart kubectl on the same port whenever it exits."""
+        address, last_message, pause = "", "", 0.0
+        deadline = time.monotonic() + _STARTUP_TIMEOUT_SECONDS
         while not self._closed.wait(pause):
             began = time.monotonic()
-            found, said = self._run(address.rpartition(":")[2])
+            new_address, message = self._run(address.rpartition(":")[2])
             if self._closed.is_set():
                 return
-            if not (address or found) and _STARTING in said and time.monotonic() < latest:
-                if not told:
-                    self._say(f"the control plane is starting; retrying for {_START_SECONDS} s")
-                told, pause = said, 0.5
+            if not (address or new_address) and _STARTING in message and time.monotonic() < deadline:
+                if not last_message:
+                    self._notify(f"the control plane is starting; retrying for {_STARTUP_TIMEOUT_SECONDS} s")
+                last_message, pause = message, 0.5
                 continue
-            if not (address or found):
-                self._begun.put(NotReached(f"port forwarding to the cluster failed: {said}"))
+            if not (address or new_address):
+                self._startup_result.put(
+                    UnreachableError(f"port forwarding to the cluster failed: {message}")
+                )
                 return
-            address = address or found
-            if said != told or time.monotonic() - began > _BRIEF_SECONDS:
-                self._say(f"port forwarding to the cluster was interrupted and is restarting: {said}")
-            # Ctrl-C also ends kubectl: without a pause another one would be started then.
-            told, pause = said, 0.5 if found else min(_LONGEST_PAUSE, 2 * pause)
+            address = address or new_address
+            if message != last_message or time.monotonic() - began > _BRIEF_SECONDS:
+                self._notify(f"port forwarding to the cluster was interrupted and is restarting: {message}")
+            # Ctrl-C also stops kubectl. Without a pause, another one would start at once.
+            last_message, pause = message, 0.5 if new_address else min(_MAX_BACKOFF_SECONDS, 2 * pause)
 
     def _run(self, port: str) -> tuple[str, str]:
-        """Run it to its end. Return the address that it had, if any, and its last words."""
+        """Run kubectl until it exits. Return its local address, if any, and its last output."""
         with self._lock:
             if self._closed.is_set():
                 return "", ""
             self._process = subprocess.Popen(
-                tied([*self._command, f"{port}:80"], signal.SIGTERM),
+                with_parent_death_signal([*self._command, f"{port}:80"], signal.SIGTERM),
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,
                 errors="replace",
             )
-        address, said = "", deque[str](maxlen=3)
+        address, last_lines = "", deque[str](maxlen=3)
         with self._process as process:
             assert process.stdout is not None
-            for line in process.stdout:  # It writes a line for each connection, and waits until it is read.
+            for line in process.stdout:  # kubectl writes a line per connection, and blocks if it is not read.
                 if line.startswith("Forwarding from "):
                     if not address and not port:
-                        self._begun.put(line.split()[2])
+                        self._startup_result.put(line.split()[2])
                     address = address or line.split()[2]
-                elif not line.startswith("Handling connection") and not _FOR_DEVELOPERS.match(line):
-                    said.append(line.strip())
-        return address, " ".join(said) or "kubectl exited"
+                elif not line.startswith("Handling connection") and not _KLOG_PREFIX.match(line):
+                    last_lines.append(line.strip())
+        return address, " ".join(last_lines) or "kubectl exited"

@@ -1,11 +1,11 @@
-"""The files of a project's folder, and their reproducible archive.
+"""Lists a project's files and packs them into a reproducible archive.
 
-Monorepos share code by links. They are followed within the Git repository only: what is elsewhere on a
-machine was not meant for this project, and a clone could link to the user's keys.
+Monorepos share code through symlinks. These are followed only within the Git repository, because an untrusted
+clone could link to the user's keys.
 
-Ignored files are needed if the handler, `main` or `exports` of package.json, requirements.txt,
-pyproject.toml, go.mod, `//go:embed` or a Dockerfile name them. An ignored folder then goes as a whole,
-without files that are ignored by their own names (`*.pem`).
+An ignored file is included if it is referenced by the handler, `main` or `exports` of package.json,
+requirements.txt, pyproject.toml, go.mod, `//go:embed` or a Dockerfile. A referenced folder is included
+entirely, except for files that are ignored by name (`*.pem`).
 """
 
 import contextlib
@@ -29,144 +29,154 @@ from automation.source.nodejs_project import build_script_name
 from kn_lambda import function_folders, gitignore
 from kn_lambda.durable_functions import file_with_sdk
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.gitignore import MODULES, OWN_FILE, named_files
-from kn_lambda.output import few
+from kn_lambda.gitignore import FUNCIGNORE, MODULES, referenced_files
+from kn_lambda.output import summarize_names
 
-_LEVEL: Final = 6
-_SHOWN: Final = 6
+_COMPRESSION_LEVEL: Final = 6
+_MAX_SHOWN: Final = 6
 _SCRIPTS: Final = (".ts", ".mts", ".cts", ".tsx", ".js", ".mjs", ".cjs", ".jsx")
-_SLACK_SECONDS: Final = 10
-"""Git writes files in any order, and takes some time for many."""
+_MTIME_TOLERANCE_SECONDS: Final = 10
+"""Git writes files in arbitrary order, and a large checkout takes some time."""
 
 
 @dataclass(frozen=True)
 class Contents:
-    """A project's files by path, and the names of files and folders/ that were left out."""
+    """A project's files by path, and the names of excluded files and folders/."""
 
     files: Mapping[str, Path]
     left_out: Sequence[str] = ()
     linked: Sequence[str] = ()
-    """Links to folders whose files are among these."""
+    """Symlinked folders whose files are included."""
     foreign: Sequence[str] = ()
-    """Links to what is elsewhere, which are left out."""
+    """Symlinks to external files, which are excluded."""
     sent_before: Sequence[str] = ()
-    """Files that would be left out if the function did not have them already."""
+    """Ignored files that are included because the deployed function has them."""
     durable: str = ""
-    """The file by which the function is durable, if it is."""
+    """The file that makes the function durable, if any."""
     told_beside: Sequence[str] = ()
-    """`told` of each package beside the folder whose files are among these."""
+    """The `notices` of each included monorepo package."""
 
     @property
-    def told(self) -> str:
-        """What was left out or is old, in one line for each reason; empty if nothing is."""
+    def notices(self) -> str:
+        """Messages about excluded and outdated files, one line per reason; empty if there are none."""
         reasons = {
-            f"to include a file, add the line !NAME to {OWN_FILE}": self.left_out,
+            f"to include a file, add the line !NAME to {FUNCIGNORE}": self.left_out,
             "links are followed only within the same Git repository; copy the files instead": self.foreign,
         }
-        told = [f"excluded: {few(names)} ({why})" for why, names in reasons.items() if names]
+        lines = [
+            f"excluded: {summarize_names(names)} ({remedy})" for remedy, names in reasons.items() if names
+        ]
         if self.sent_before:
             names, first = ", ".join(self.sent_before), self.sent_before[0]
-            told.append(
-                f"included because the deployed function has them: {names} (in {OWN_FILE}, add the line "
+            lines.append(
+                f"included because the deployed function has them: {names} (in {FUNCIGNORE}, add the line "
                 f"{first} to exclude it or !{first} to include it)"
             )
-        return "\n".join(filter(None, [*told, outdated(self.files)]))
+        return "\n".join(filter(None, [*lines, stale_build_warning(self.files)]))
 
 
-def files_of(folder: Path, handler: str = "") -> Mapping[str, Path]:
+def list_files(folder: Path, handler: str = "") -> Mapping[str, Path]:
     """Return the files of `collect_contents`. Raises CommandError."""
-    return contents_of(folder, handler).files
+    return collect_contents(folder, handler).files
 
 
-def contents_of(
+def collect_contents(
     folder: Path,
     handler: str = "",
     *,
     is_function: bool = True,
     running: Callable[[], Collection[str]] = tuple,
 ) -> Contents:
-    """Return the project's files, without what the service ignores and what is to stay on this machine.
+    """Return the project's files, without those that the control plane or ignore files exclude.
 
-    `handler` is the function's, if it is known. `running` returns the files that it has now: those are sent
-    on, unless `.funcignore` names them. Raises CommandError, for functions also if it is a folder of several.
+    `handler` is the function's handler, if known. `running` returns the deployed function's files, which stay
+    included unless `.funcignore` lists them.
+
+    Raises CommandError. With `is_function`, a folder that contains several functions is also an error.
     """
     if folder.is_file():
         return Contents({folder.name: folder})
-    _add(found := _Listing(), folder, {folder.resolve()})
+    _scan_folder(listing := _Listing(), folder, {folder.resolve()})
     members = {
         path.relative_to(folder).as_posix(): Member(size=size, place=str(path))
-        for path, size in found.sizes.items()
+        for path, size in listing.sizes.items()
     }
-    links = [path.relative_to(folder).as_posix() for path in found.followed]
+    links = [path.relative_to(folder).as_posix() for path in listing.followed]
     try:
         code = select_source_files(
-            Code(members, lambda wanted: iter([(_content(Path(each.place)),) for each in wanted]))
+            Code(members, lambda selected: iter([(_read_file(Path(member.place)),) for member in selected]))
         )
-        stay = _staying(
+        excluded = _excluded_files(
             folder, code, {member.place: name for name, member in members.items()}, links, handler
         )
-        undecided = stay - gitignore.decided(folder, stay).keys()
+        undecided = excluded - gitignore.funcignore_decisions(folder, excluded).keys()
         sent_before = undecided.intersection(running()) if undecided else set()
-        stay -= sent_before
-        code = code.subset({path: path for path in sorted(code) if path not in stay})
-        foreign = [path for path, member in code.members.items() if Path(member.place) in found.others]
-        code = code.subset({path: path for path in code if path not in foreign})
+        excluded -= sent_before
+        code = code.subset({path: path for path in sorted(code) if path not in excluded})
+        external = [path for path, member in code.members.items() if Path(member.place) in listing.others]
+        code = code.subset({path: path for path in code if path not in external})
         if is_function:
-            function_folders.refuse(folder, code, handler)
+            function_folders.reject_parent_folder(folder, code, handler)
     except InvalidEvent as error:
         raise CommandError("; ".join([error.message, *error.details]), Exit.MISUSED) from error
-    left_out = _summary(stay, code)
+    excluded_names = _summarize_paths(excluded, code)
     if not code.members:
-        rest = f"; ignored by Git or {OWN_FILE}: {', '.join(left_out[:_SHOWN])}" if stay else ""
-        rest += (
-            f"; symbolic links to external files, which you must copy instead: {few(foreign)}"
-            if foreign
+        details = (
+            f"; ignored by Git or {FUNCIGNORE}: {', '.join(excluded_names[:_MAX_SHOWN])}" if excluded else ""
+        )
+        details += (
+            f"; symbolic links to external files, which you must copy instead: {summarize_names(external)}"
+            if external
             else ""
         )
-        raise CommandError(f"{folder} contains no files to deploy{rest}", Exit.MISUSED, "init hello")
+        raise CommandError(f"{folder} contains no files to deploy{details}", Exit.MISUSED, "init hello")
     files = {name: Path(member.place) for name, member in code.members.items()}
     for path in files.values():
-        _refuse_broken(path)
+        _reject_broken_link(path)
     linked = [
-        link for link in links if any(path.startswith(f"{gitignore.composed(link)}/") for path in files)
+        link for link in links if any(path.startswith(f"{gitignore.normalize_nfc(link)}/") for path in files)
     ]
-    kept = _summary(sent_before, code.members.keys() - sent_before)
-    return Contents(files, left_out, linked, foreign, kept, file_with_sdk(code, handler))
+    retained = _summarize_paths(sent_before, code.members.keys() - sent_before)
+    return Contents(files, excluded_names, linked, external, retained, file_with_sdk(code, handler))
 
 
 @dataclass(frozen=True)
 class _Listing:
-    """Files and links, broken ones too, with their sizes in bytes, by path."""
+    """Files and symlinks, including broken ones, with their sizes in bytes."""
 
     sizes: dict[Path, int] = field(default_factory=dict)
     followed: list[Path] = field(default_factory=list)
-    """Links to folders whose files are in the listing."""
+    """Symlinked folders whose files are in the listing."""
     others: set[Path] = field(default_factory=set)
-    """Links to what is elsewhere, which are in the listing like files."""
+    """Symlinks to external targets, which are listed like files."""
 
 
-def _add(found: _Listing, folder: Path, around: set[Path]) -> None:
-    """Add a folder's files; `around` are the places of the folder and of those that link to it."""
-    here = folder.resolve()
-    ours = gitignore.repository_of(here)
-    for path, status in _statuses(folder):
+def _scan_folder(listing: _Listing, folder: Path, ancestors: set[Path]) -> None:
+    """Add a folder's files to the listing. `ancestors` has the resolved paths visited on the way."""
+    resolved = folder.resolve()
+    repository = gitignore.repository_of(resolved)
+    for path, status in _stat_tree(folder):
         is_folder = stat.S_ISDIR(status.st_mode)
         if not is_folder:
-            found.sizes[path] = status.st_size
+            listing.sizes[path] = status.st_size
         if stat.S_ISLNK(status.st_mode) or not path.is_symlink() or (is_folder and MODULES in path.parts):
             continue
-        place = path.resolve()
-        is_near = ours is not None and ours == gitignore.repository_of(place)
-        if is_folder and is_near and not any(each.is_relative_to(place) for each in around):
-            found.followed.append(path)
-            _add(found, path, {*around, place})
-        elif is_folder or not (is_near or place.is_relative_to(here)):
-            found.others.add(path)
-            found.sizes[path] = 0
+        target = path.resolve()
+        is_same_repository = repository is not None and repository == gitignore.repository_of(target)
+        if (
+            is_folder
+            and is_same_repository
+            and not any(ancestor.is_relative_to(target) for ancestor in ancestors)
+        ):
+            listing.followed.append(path)
+            _scan_folder(listing, path, {*ancestors, target})
+        elif is_folder or not (is_same_repository or target.is_relative_to(resolved)):
+            listing.others.add(path)
+            listing.sizes[path] = 0
 
 
-def _statuses(folder: Path) -> Iterator[tuple[Path, os.stat_result]]:
-    """Yield files, folders and broken links; pipes, sockets and devices are no code."""
+def _stat_tree(folder: Path) -> Iterator[tuple[Path, os.stat_result]]:
+    """Yield files, folders and broken symlinks. Pipes, sockets and devices are skipped."""
     for path in sorted(folder.rglob("*")):
         with contextlib.suppress(FileNotFoundError):  # Editors create temporary files, which may vanish here.
             try:
@@ -177,52 +187,62 @@ def _statuses(folder: Path) -> Iterator[tuple[Path, os.stat_result]]:
                 yield path, status
 
 
-def _content(path: Path) -> bytes:
-    _refuse_broken(path)
+def _read_file(path: Path) -> bytes:
+    _reject_broken_link(path)
     return path.read_bytes()
 
 
-def _refuse_broken(path: Path) -> None:
+def _reject_broken_link(path: Path) -> None:
     if path.is_symlink() and not path.exists():
         raise CommandError(f"{path} is a broken symbolic link; delete it", Exit.MISUSED)
 
 
-def _staying(
+def _excluded_files(
     folder: Path, code: Code, names: Mapping[str, str], links: Collection[str], handler: str
 ) -> set[str]:
-    """Return the files that are not to be shared; `names` are those on the disk, by place.
+    """Return the files to exclude. `names` maps each file's location to its name on disk.
 
-    The function's own ignore file decides first. What Git ignores stays, unless the function needs it.
+    `.funcignore` takes precedence. Files that Git ignores are excluded unless the function needs them.
     """
     files = {path: Path(member.place) for path, member in code.members.items()}
-    known = {gitignore.composed(names[member.place]): path for path, member in code.members.items()}
+    path_by_name = {
+        gitignore.normalize_nfc(names[member.place]): path for path, member in code.members.items()
+    }
     folder = folder.resolve()
-    by_git = {known[name] for name in gitignore.by_git(folder, known.keys(), names.values(), links)}
-    by_git -= named_files(folder, files, by_git, handler)
-    if packages := {path for path in by_git if MODULES in path.split("/")}:
-        # The build installs none of these.
-        rest = code.subset({path: path for path in code if path not in by_git})
-        detected = function_folders.detected(rest, handler)
-        by_git -= packages if detected and detected.language.name == "nodejs" else set()
-    decided, ignored = gitignore.decided(folder, files), by_git | gitignore.settings(files)
-    return {path for path in files if not decided.get(path, path not in ignored)}
+    git_ignored = {
+        path_by_name[name]
+        for name in gitignore.ignored_by_git(folder, path_by_name.keys(), names.values(), links)
+    }
+    git_ignored -= referenced_files(folder, files, git_ignored, handler)
+    if packages := {path for path in git_ignored if MODULES in path.split("/")}:
+        # Only a Node.js build installs these packages.
+        included = code.subset({path: path for path in code if path not in git_ignored})
+        detection = function_folders.try_detect(included, handler)
+        git_ignored -= packages if detection and detection.language.name == "nodejs" else set()
+    decisions, ignored = (
+        gitignore.funcignore_decisions(folder, files),
+        git_ignored | gitignore.env_files(files),
+    )
+    return {path for path in files if not decisions.get(path, path not in ignored)}
 
 
-def _summary(left_out: Collection[str], kept: Collection[str]) -> list[str]:
-    """Return the names of what was left out: of a folder if nothing in it was kept."""
-    gone = parent_folders(left_out) - parent_folders(kept)
+def _summarize_paths(excluded: Collection[str], included: Collection[str]) -> list[str]:
+    """Return the excluded names. A folder without included files is listed as one entry."""
+    excluded_folders = parent_folders(excluded) - parent_folders(included)
     return sorted(
-        {f"{folder}/" for folder in gone if posixpath.dirname(folder) not in gone}
-        | {path for path in left_out if posixpath.dirname(path) not in gone}
+        {f"{folder}/" for folder in excluded_folders if posixpath.dirname(folder) not in excluded_folders}
+        | {path for path in excluded if posixpath.dirname(path) not in excluded_folders}
     )
 
 
 def pack(files: Mapping[str, Path], target: Path) -> str:
-    """Write a tar, and return its SHA-256. Without owners and times equal files give an equal one."""
+    """Write a reproducible tar.gz, without owners and timestamps, and return its SHA-256."""
     with (
         target.open("wb") as raw,
-        gzip.GzipFile(fileobj=raw, mode="wb", compresslevel=_LEVEL, mtime=0, filename="") as packed,
-        tarfile.open(fileobj=packed, mode="w", format=tarfile.PAX_FORMAT) as archive,
+        gzip.GzipFile(
+            fileobj=raw, mode="wb", compresslevel=_COMPRESSION_LEVEL, mtime=0, filename=""
+        ) as compressed,
+        tarfile.open(fileobj=compressed, mode="w", format=tarfile.PAX_FORMAT) as archive,
     ):
         for name, path in files.items():
             member = tarfile.TarInfo(name)
@@ -234,8 +254,8 @@ def pack(files: Mapping[str, Path], target: Path) -> str:
         return hashlib.file_digest(written, "sha256").hexdigest()
 
 
-def outdated(files: Mapping[str, Path]) -> str:
-    """Return a sentence if a source is newer than what the project's build wrote, which is used as it is."""
+def stale_build_warning(files: Mapping[str, Path]) -> str:
+    """Return a warning if a source file is newer than the build output, which is used as it is."""
     if "package.json" not in files:
         return ""
     package = {"package.json": files["package.json"].read_bytes()}
@@ -251,10 +271,10 @@ def outdated(files: Mapping[str, Path]) -> str:
         and name.endswith(_SCRIPTS)
         and not name.startswith((folder, "node_modules/"))
         and not is_support_file(name)
-        and path.stat().st_mtime > newest + _SLACK_SECONDS
+        and path.stat().st_mtime > newest + _MTIME_TOLERANCE_SECONDS
     ]
     remedy = (
-        f"run `npm run {build_script_name(package)}`, or add {folder} to {OWN_FILE} so that it is generated during "
+        f"run `npm run {build_script_name(package)}`, or add {folder} to {FUNCIGNORE} so that it is generated during "
         "the build"
     )
     return f"{folder} is older than {newer[0]}: {remedy}" if newer else ""

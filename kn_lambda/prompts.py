@@ -1,4 +1,4 @@
-"""What commands ask for at the terminal: a confirmation, or a value that nobody else is to see."""
+"""Terminal prompts for confirmations and secret values."""
 
 import os
 import sys
@@ -8,35 +8,35 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
 
 
-def hidden(what: str, *, may_ask: bool = True) -> bytes:
-    """Return a value that is typed without an echo, or comes on the standard input.
+def read_secret(label: str, *, may_ask: bool = True) -> bytes:
+    """Read a value from a prompt without echo, or from standard input.
 
-    The end of its last line is left out. Raises CommandError if there is none.
+    A trailing newline is removed. Raises CommandError if the value is empty.
     """
     if sys.stdin.isatty():
         if not may_ask:
-            raise CommandError(f"cannot prompt for the {what}; pass it on standard input", Exit.MISUSED)
+            raise CommandError(f"cannot prompt for the {label}; pass it on standard input", Exit.MISUSED)
         import getpass
 
-        found = getpass.getpass(f"{what} (input is hidden): ", sys.stderr).encode()
+        value = getpass.getpass(f"{label} (input is hidden): ", sys.stderr).encode()
     else:
-        found = sys.stdin.buffer.read().removesuffix(b"\n").removesuffix(b"\r")
-    if not found.strip():
-        raise CommandError(f"no {what} was provided", Exit.MISUSED)
-    return found
+        value = sys.stdin.buffer.read().removesuffix(b"\n").removesuffix(b"\r")
+    if not value.strip():
+        raise CommandError(f"no {label} was provided", Exit.MISUSED)
+    return value
 
 
-def can_ask(given: Namespace, output: Output) -> bool:
-    """Whether somebody is there to answer a question."""
-    there = sys.stdin.isatty() and output.err.isatty()
-    return there and not given.no_input and not os.environ.get("CI")
+def can_prompt(args: Namespace, output: Output) -> bool:
+    """Return whether the session is interactive."""
+    is_terminal = sys.stdin.isatty() and output.err.isatty()
+    return is_terminal and not args.no_input and not os.environ.get("CI")
 
 
-def confirmed(question: str, given: Namespace, output: Output) -> None:
+def confirm(question: str, args: Namespace, output: Output) -> None:
     """Return if the user confirms, or with `--yes`. Raises CommandError otherwise."""
-    if given.yes:
+    if args.yes:
         return
-    if not can_ask(given, output):
+    if not can_prompt(args, output):
         raise CommandError(
             f"{question}: cannot ask for confirmation without a terminal; use --yes", Exit.MISUSED
         )

@@ -1,4 +1,4 @@
-"""The way to a URL: directly, or through the proxy that the environment names, as for curl and kubectl."""
+"""Connects to a URL directly, or through the proxy in the environment as curl and kubectl do."""
 
 import base64
 import http.client
@@ -14,8 +14,8 @@ _PORTS: Final = {"http": 80, "https": 443}
 
 
 @dataclass(frozen=True)
-class Way:
-    """How requests get to a server."""
+class Endpoint:
+    """A server, and the proxy through which it is reached."""
 
     server: SplitResult
     proxy: SplitResult | None = None
@@ -23,13 +23,13 @@ class Way:
     """Headers for the proxy."""
 
     @classmethod
-    def to(cls, url: str) -> Self:
-        """Return the way to a URL. Raises CommandError for a proxy that is not supported."""
+    def for_url(cls, url: str) -> Self:
+        """Return the endpoint for a URL. Raises CommandError for an unsupported proxy."""
         server = urlsplit(url)
-        text = "" if _is_this_machine(server.hostname or "") else _proxy_for(server)
-        if not text:
+        proxy_url = "" if _is_loopback(server.hostname or "") else _proxy_for(server)
+        if not proxy_url:
             return cls(server)
-        proxy = urlsplit(text if "://" in text else f"http://{text}")
+        proxy = urlsplit(proxy_url if "://" in proxy_url else f"http://{proxy_url}")
         if proxy.scheme != "http" or not proxy.hostname:
             raise CommandError(
                 f"unsupported proxy {proxy.scheme}://{proxy.hostname} for {url}: only http://HOST:PORT is "
@@ -37,38 +37,42 @@ class Way:
                 Exit.MISUSED,
                 f"set {server.scheme.upper()}_PROXY to an HTTP proxy, or add {server.hostname} to NO_PROXY",
             )
-        login = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}".encode()
-        known = {"Proxy-Authorization": f"Basic {base64.b64encode(login).decode()}"} if proxy.username else {}
-        return cls(server, proxy, known)
+        credentials = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}".encode()
+        headers = (
+            {"Proxy-Authorization": f"Basic {base64.b64encode(credentials).decode()}"}
+            if proxy.username
+            else {}
+        )
+        return cls(server, proxy, headers)
 
     @property
-    def first(self) -> tuple[str, int]:
+    def first_hop(self) -> tuple[str, int]:
         """Host and port that a connection is opened to."""
-        place = self.proxy or self.server
-        return place.hostname or "", place.port or _PORTS[place.scheme]
+        url = self.proxy or self.server
+        return url.hostname or "", url.port or _PORTS[url.scheme]
 
-    def connection(self, seconds: float) -> http.client.HTTPConnection:
+    def connection(self, timeout: float) -> http.client.HTTPConnection:
         """Return a connection that is not open yet."""
-        is_safe = self.server.scheme == "https"
-        kind = http.client.HTTPSConnection if is_safe else http.client.HTTPConnection
-        found = kind(*self.first, timeout=seconds)
-        if self.proxy and is_safe:
-            found.set_tunnel(
+        is_https = self.server.scheme == "https"
+        connection_class = http.client.HTTPSConnection if is_https else http.client.HTTPConnection
+        connection = connection_class(*self.first_hop, timeout=timeout)
+        if self.proxy and is_https:
+            connection.set_tunnel(
                 self.server.hostname or "", self.server.port or _PORTS["https"], dict(self.headers)
             )
-        return found
+        return connection
 
     def target(self, path: str) -> str:
-        """Return what a request line names: a proxy needs the whole URL unless it only opens a tunnel."""
-        return f"http://{self.server.netloc}{path}" if self._is_asked else path
+        """Return the request target. A proxy needs the absolute URL unless it tunnels the request."""
+        return f"http://{self.server.netloc}{path}" if self._is_plain_proxy else path
 
     @property
     def request_headers(self) -> Mapping[str, str]:
         """Headers that each request needs."""
-        return self.headers if self._is_asked else {}
+        return self.headers if self._is_plain_proxy else {}
 
     @property
-    def _is_asked(self) -> bool:
+    def _is_plain_proxy(self) -> bool:
         return self.proxy is not None and self.server.scheme == "http"
 
     def __str__(self) -> str:
@@ -77,7 +81,7 @@ class Way:
         return f"{address} (through the proxy {self.proxy.hostname})" if self.proxy else address
 
 
-def _is_this_machine(host: str) -> bool:
+def _is_loopback(host: str) -> bool:
     network = _network(host)
     return network.is_loopback if network else host == "localhost"
 
@@ -86,13 +90,13 @@ def _proxy_for(server: SplitResult) -> str:
     """Return the proxy that the environment names for a server; empty if there is none, or it is exempt."""
     from urllib.request import getproxies_environment, proxy_bypass
 
-    named, host = getproxies_environment(), server.hostname or ""
+    proxies, host = getproxies_environment(), server.hostname or ""
     if address := _network(host):
-        networks = map(_network, named.get("no", "").split(","))
+        networks = map(_network, proxies.get("no", "").split(","))
         is_exempt = any(network and address.network_address in network for network in networks)
     else:
-        is_exempt = bool(proxy_bypass(host, named))
-    return "" if is_exempt else named.get(server.scheme, "")
+        is_exempt = bool(proxy_bypass(host, proxies))
+    return "" if is_exempt else proxies.get(server.scheme, "")
 
 
 def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:

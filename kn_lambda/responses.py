@@ -1,4 +1,4 @@
-"""Responses of the service: what they have, their errors, and when a request is sent again."""
+"""Parses the control plane's responses, converts them to errors, and decides on retries."""
 
 import contextlib
 import http.client
@@ -14,7 +14,7 @@ from typing import Any, Final
 from kn_lambda.errors import CommandError, Exit
 from service import VERSION
 
-_LISTS: Final = {
+_LIST_COMMANDS: Final = {
     "functions": "ls",
     "builds": "build ls",
     "plans": "approve",
@@ -22,18 +22,18 @@ _LISTS: Final = {
     "api": "dlq ls",
 }
 """Commands that list the objects of a path."""
-_REQUESTS: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")
-"""Advice for users of the REST API. The hints below have the commands for the same."""
-_SHOWN: Final = 300
-_NO_PATH: Final = "at this path"
-"""Tells a path that is not served from an object that does not exist, in every release."""
-_MEANINGS: Final = {
+_REST_HINT: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")
+"""Matches advice for REST API users, which is replaced with the equivalent commands."""
+_MAX_BODY_CHARACTERS: Final = 300
+_UNKNOWN_PATH_MARKER: Final = "at this path"
+"""Distinguishes an unknown path from a missing object. Every release uses this text."""
+_DEFAULT_MESSAGES: Final = {
     401: "authentication failed: the control plane does not recognize this token",
     403: "permission denied by the control plane",
     413: "the request is too large for the control plane or for a proxy in front of it",
 }
-"""For responses without a text of the service's own."""
-_STATUSES: Final = {
+"""Messages for responses that have no error text."""
+_EXIT_STATUSES: Final = {
     400: Exit.MISUSED,
     401: Exit.UNREACHED,
     403: Exit.UNREACHED,
@@ -42,24 +42,24 @@ _STATUSES: Final = {
     413: Exit.MISUSED,
     422: Exit.UNKNOWN,
 }
-PATIENCE_SECONDS: Final = 60.0
-"""Seconds for which a request is sent again."""
-SILENCE_SECONDS: Final = 5.0
-"""Seconds without an answer after which the user is told of it."""
-UPLOADS: Final = 3
+RETRY_TIMEOUT_SECONDS: Final = 60.0
+"""Total time for which a request is retried."""
+RETRY_NOTICE_SECONDS: Final = 5.0
+"""The user is notified of retries after this time."""
+MAX_UPLOAD_ATTEMPTS: Final = 3
 """Maximum number of times that a file is sent."""
-ALIVE_SECONDS: Final = 5.0
-"""Seconds after which a stream that breaks off counts as one that had worked."""
-NOBODY: Final = (socket.gaierror, ssl.SSLCertVerificationError, ConnectionRefusedError)
-"""Errors that are final unless the service has answered this command before."""
-_LONGEST_PAUSE: Final = 2.0
-_GATEWAYS: Final = (502, 503, 504)
-"""Statuses with which load balancers answer while the service is away."""
+HEALTHY_STREAM_SECONDS: Final = 5.0
+"""A stream that lasted this long was healthy, so its interruption resets the backoff."""
+NO_SERVER_ERRORS: Final = (socket.gaierror, ssl.SSLCertVerificationError, ConnectionRefusedError)
+"""Errors that are not retried unless the control plane has already responded to this command."""
+_MAX_BACKOFF_SECONDS: Final = 2.0
+_GATEWAY_STATUSES: Final = (502, 503, 504)
+"""Statuses that load balancers return while the control plane is unavailable."""
 
 
 @dataclass(frozen=True)
-class Answer:
-    """Response of the service, or of what is before it."""
+class Response:
+    """A response from the control plane, or from a proxy in front of it."""
 
     status: int
     headers: Mapping[str, str]
@@ -69,157 +69,169 @@ class Answer:
     """Method and URL."""
 
     def json(self) -> dict[str, Any]:
-        """Return the body's object. Raises CommandError without one, and for fields that it lacks."""
+        """Return the body's JSON object. Raises CommandError if it, or a field read later, is missing."""
         with contextlib.suppress(ValueError):
-            found = json.loads(self.body, object_hook=lambda fields: _Fields(fields, self))
-            if isinstance(found, dict):
-                return found
-        raise self.unexpected("a JSON object")
+            document = json.loads(self.body, object_hook=lambda fields: _Fields(fields, self))
+            if isinstance(document, dict):
+                return document
+        raise self.unexpected_error("a JSON object")
 
-    def unexpected(self, wanted: str) -> CommandError:
-        """Return the error for a response that lacks what the service always has."""
-        text = " ".join(self.body[: 2 * _SHOWN].decode(errors="replace").split())
-        came = text[:_SHOWN] + "…" * (len(text) > _SHOWN) or "an empty body"
-        return _Unexpected(
-            f"{self.request} returned {self.status} without {wanted}: {came}\n  this address may belong "
+    def unexpected_error(self, expected: str) -> CommandError:
+        """Return the error for a response that lacks something the control plane always sends."""
+        text = " ".join(self.body[: 2 * _MAX_BODY_CHARACTERS].decode(errors="replace").split())
+        excerpt = text[:_MAX_BODY_CHARACTERS] + "…" * (len(text) > _MAX_BODY_CHARACTERS) or "an empty body"
+        return _UnexpectedResponse(
+            f"{self.request} returned {self.status} without {expected}: {excerpt}\n  this address may belong "
             "to another server, or to a release that kn-lambda does not support",
             Exit.UNREACHED,
             "set the control plane's address with --server, KN_LAMBDA_SERVER or `context set`",
         )
 
     def field(self, name: str) -> Any:
-        """Return a field of a body that may be anything, as those of errors are; None without it."""
+        """Return a field of a body that may not be JSON, such as an error's; None if it is missing."""
         try:
             return self.json().get(name)
         except CommandError:
             return None
 
     @property
-    def is_page(self) -> bool:
-        """Whether it is for a browser: the service has no such answers but those of the console."""
+    def is_html(self) -> bool:
+        """Whether the body is HTML. The control plane returns HTML only for the console."""
         return "html" in self.headers.get("content-type", "")
 
     @property
-    def is_not_understood(self) -> bool:
-        """Whether the service knows no such request, or not all that is in it."""
-        return self.status in (400, 405) or (self.status == 404 and _NO_PATH in self.reason)
+    def is_unsupported(self) -> bool:
+        """Whether the control plane does not support the request, or a part of it."""
+        return self.status in (400, 405) or (self.status == 404 and _UNKNOWN_PATH_MARKER in self.reason)
 
     @property
     def reason(self) -> str:
-        """The service's own text; empty if there is none."""
+        """The control plane's error text; empty if there is none."""
         return str(self.field("error") or "")
 
 
-class _Unexpected(CommandError, KeyError):
-    """A response lacks something. Code that can do without a field expects a KeyError."""
+class _UnexpectedResponse(CommandError, KeyError):
+    """A response lacks a field. It is also a KeyError, for callers that treat the field as optional."""
 
 
 class _Fields(dict[str, Any]):
-    """An object of a response. It knows that response, so no command has to check what it reads."""
+    """A JSON object that raises a descriptive error for a missing field, so commands need no checks."""
 
-    def __init__(self, fields: Mapping[str, Any], answer: Answer) -> None:
+    def __init__(self, fields: Mapping[str, Any], response: Response) -> None:
         super().__init__(fields)
-        self._answer = answer
+        self._response = response
 
     def __missing__(self, name: str) -> Any:
-        raise self._answer.unexpected(f"the field `{name}`")
+        raise self._response.unexpected_error(f"the field `{name}`")
 
 
-def refusal(answer: Answer, path: str) -> CommandError:
+def error_from_response(response: Response, path: str) -> CommandError:
     """Return the error for a response."""
-    message = _REQUESTS.sub("", answer.reason or _meaning(answer))
-    details = [text for text in answer.field("details") or () if text not in message]
+    message = _REST_HINT.sub("", response.reason or _default_message(response))
+    details = [text for text in response.field("details") or () if text not in message]
     message = "\n  ".join([message, *map(str, details)])
-    # No log tells more of what is not there.
-    if answer.status != 404 and (correlation := answer.field("correlation_id")):
+    # For a 404, the logs have no further information.
+    if response.status != 404 and (correlation := response.field("correlation_id")):
         message += f"\n  (correlation ID {correlation})"
     hints = {
         401: "login",
         403: "ask another user whose token has the `approve` permission"
         if path.startswith("/plans")
         else "doctor",
-        404: _list_for(path),
+        404: _list_command(path),
         412: "plan",
         413: "exclude files with .funcignore, or raise the proxy's request size limit"
         if "/code/" in path
         else "",
     }
-    other = Exit.UNREACHED if answer.status == 429 or answer.status >= 500 else Exit.FAILED
-    return CommandError(message, _STATUSES.get(answer.status, other), hints.get(answer.status, ""))
-
-
-def not_ours(answer: Answer, url: str) -> CommandError:
-    """Return the error for a redirect or a page: something else has answered in the service's place."""
-    place = answer.headers.get("location", "")
-    what = f"redirects to {place}" if place else "returned an HTML page"
+    default_status = Exit.UNREACHED if response.status == 429 or response.status >= 500 else Exit.FAILED
     return CommandError(
-        f"{url} {what}",
+        message, _EXIT_STATUSES.get(response.status, default_status), hints.get(response.status, "")
+    )
+
+
+def wrong_server_error(response: Response, url: str) -> CommandError:
+    """Return the error for a redirect or an HTML page, which another server must have sent."""
+    location = response.headers.get("location", "")
+    description = f"redirects to {location}" if location else "returned an HTML page"
+    return CommandError(
+        f"{url} {description}",
         Exit.UNREACHED,
         "use --server or `context set` to set a control plane address that is not behind a sign-in proxy",
     )
 
 
-def _list_for(path: str) -> str:
-    """Return the command that lists what there is instead."""
-    parts = path.split("/")
-    return f"history {'/'.join(parts[2:4])}" if "revisions" in parts[4:] else _LISTS.get(parts[1], "")
+def _list_command(path: str) -> str:
+    """Return the command that lists the existing objects of a path's kind."""
+    segments = path.split("/")
+    return (
+        f"history {'/'.join(segments[2:4])}"
+        if "revisions" in segments[4:]
+        else _LIST_COMMANDS.get(segments[1], "")
+    )
 
 
-def _meaning(answer: Answer) -> str:
-    if text := _MEANINGS.get(answer.status):
+def _default_message(response: Response) -> str:
+    if text := _DEFAULT_MESSAGES.get(response.status):
         return text
-    phrase = http.client.responses.get(answer.status, "")
-    said = answer.body.decode(errors="replace")
-    shown = f": {said[:_SHOWN]}" if said.strip() and not (answer.is_page or said.startswith("{")) else ""
-    return f"the control plane returned {answer.status} {phrase}".rstrip() + shown
+    phrase = http.client.responses.get(response.status, "")
+    body = response.body.decode(errors="replace")
+    excerpt = (
+        f": {body[:_MAX_BODY_CHARACTERS]}"
+        if body.strip() and not (response.is_html or body.startswith("{"))
+        else ""
+    )
+    return f"the control plane returned {response.status} {phrase}".rstrip() + excerpt
 
 
-def is_away(answer: Answer) -> bool:
-    """Return whether something before the service says that it does not answer just now."""
-    return answer.status in _GATEWAYS and "ce-type" not in answer.headers and not answer.reason
+def is_gateway_error(response: Response) -> bool:
+    """Return whether a proxy reports that the control plane is unavailable."""
+    return response.status in _GATEWAY_STATUSES and "ce-type" not in response.headers and not response.reason
 
 
-def asked_seconds(answer: Answer) -> float | None:
-    """Return the seconds after which an answer asks for another try; None: it does not."""
-    text = answer.headers.get("retry-after", "")
+def retry_after_seconds(response: Response) -> float | None:
+    """Return the value of the Retry-After header, or None."""
+    text = response.headers.get("retry-after", "")
     return float(text) if text.isdecimal() else None
 
 
-def is_temporary(answer: Answer) -> bool:
+def is_temporary(response: Response) -> bool:
     """Return whether the same request may succeed a little later."""
-    return is_away(answer) or (asked_seconds(answer) is not None and answer.status != 403)
+    return is_gateway_error(response) or (
+        retry_after_seconds(response) is not None and response.status != 403
+    )
 
 
-class Patience:
-    """The pauses between the tries of one request, for at most a minute in all."""
+class Backoff:
+    """Exponential backoff between the attempts of one request, for at most a minute in total."""
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        """`say` takes the message for the user."""
-        self._say = say
+    def __init__(self, notify: Callable[[str], None]) -> None:
+        """`notify` receives the message for the user."""
+        self._notify = notify
         self._began = time.monotonic()
-        self._told = False
-        self.tries = 0
-        """Number of failed tries."""
+        self._has_notified = False
+        self.failures = 0
+        """Number of failed attempts."""
 
-    def pause(self, why: str, seconds: float | None = None) -> bool:
-        """Wait, for so many seconds if the server asked for them; return False instead if the time is up."""
-        self.tries += 1
-        wait = min(_LONGEST_PAUSE, 0.1 * 2**self.tries) if seconds is None else seconds
-        passed = time.monotonic() + wait - self._began
-        if passed > PATIENCE_SECONDS:
+    def pause(self, reason: str, seconds: float | None = None) -> bool:
+        """Sleep before a retry, for `seconds` if given. Return False if the time limit is reached."""
+        self.failures += 1
+        delay = min(_MAX_BACKOFF_SECONDS, 0.1 * 2**self.failures) if seconds is None else seconds
+        elapsed = time.monotonic() + delay - self._began
+        if elapsed > RETRY_TIMEOUT_SECONDS:
             return False
-        if not self._told and passed > SILENCE_SECONDS:
-            self._told = True
-            self._say(f"{why}; retrying for {PATIENCE_SECONDS:.0f} s")
-        time.sleep(wait)
+        if not self._has_notified and elapsed > RETRY_NOTICE_SECONDS:
+            self._has_notified = True
+            self._notify(f"{reason}; retrying for {RETRY_TIMEOUT_SECONDS:.0f} s")
+        time.sleep(delay)
         return True
 
 
-def other_version(service: str) -> str:
-    """Return a note if the service is of another release than this program; empty for a mere patch."""
-    if not service or service.split(".")[:2] == VERSION.split(".")[:2]:
+def version_mismatch(server_version: str) -> str:
+    """Return a note if the control plane's major or minor version differs from the client's."""
+    if not server_version or server_version.split(".")[:2] == VERSION.split(".")[:2]:
         return ""
     return (
-        f"the control plane is version {service} and kn-lambda is version {VERSION}; the older one may "
+        f"the control plane is version {server_version} and kn-lambda is version {VERSION}; the older one may "
         "lack features"
     )

@@ -1,7 +1,7 @@
-"""Brings an environment's functions back after a loss: asks the service for each, what is quick first.
+"""Restores an environment's functions after a loss, starting with the fastest restores.
 
-All that is known is what the service says of each function. So a restoration can be interrupted at any moment
-and run again, by anybody.
+The client keeps no state of its own. A restore can therefore be interrupted at any time, and any user can run
+it again.
 """
 
 import time
@@ -14,116 +14,124 @@ from typing import Any, Final
 from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError
 from kn_lambda.function_names import name_of
-from kn_lambda.output import few
-from kn_lambda.responses import refusal
+from kn_lambda.output import summarize_names
+from kn_lambda.responses import error_from_response
 
 Plan = dict[str, Any]
-"""What the service says of a function, see `Restoration` in its OpenAPI document."""
+"""A function's restore plan. See `Restoration` in the OpenAPI document."""
 
-ORDER: Final = ("heal", "wait", "build", "impossible", "none")
-"""What a restoration does with functions, in the order in which it is done."""
+ACTION_ORDER: Final = ("heal", "wait", "build", "impossible", "none")
+"""Restore actions, in execution order."""
 
-_DONE: Final = ("heal", "build")
-_TOGETHER: Final = 8
-_PAGE: Final = 100
-_PAUSE_SECONDS: Final = 1.0
-_TRIES: Final = 10
-"""How often objects are put back, or a build is asked for, while the cluster is away or others change it."""
-_FULL: Final = 429
-"""Status of a service without room for a further build: others end in time."""
-_ERRORS: Final = (409, 500, 503)
-
-
-def place_of(plan: Plan) -> tuple[int, float]:
-    """Return the function's place in the order in which functions are restored."""
-    return ORDER.index(plan["action"]), plan["build_seconds"] or 0
+_ACTIVE_ACTIONS: Final = ("heal", "build")
+_MAX_WORKERS: Final = 8
+_PROGRESS_INTERVAL: Final = 100
+_POLL_SECONDS: Final = 1.0
+_MAX_ATTEMPTS: Final = 10
+"""Attempts per action while the cluster is unavailable or is being changed concurrently."""
+_BUILD_QUEUE_FULL: Final = 429
+"""The control plane has no capacity for another build until others finish."""
+_RETRYABLE_STATUSES: Final = (409, 500, 503)
 
 
-def plans(service: Service, say: Callable[[str], None] = lambda text: None) -> list[Plan]:
-    """Return what would bring each function back, in the order in which it is done. Raises CommandError.
+def restore_order(plan: Plan) -> tuple[int, float]:
+    """Return the sort key that determines the order in which functions are restored."""
+    return ACTION_ORDER.index(plan["action"]), plan["build_seconds"] or 0
 
-    `say` is told how far it is, as many functions take minutes.
+
+def load_plans(service: Service, notify: Callable[[str], None] = lambda text: None) -> list[Plan]:
+    """Return each function's restore plan, in execution order. Raises CommandError.
+
+    `notify` receives progress messages, because many functions take minutes.
     """
-    found: list[Plan] = []
-    with ThreadPoolExecutor(_TOGETHER) as pool:
+    plans: list[Plan] = []
+    with ThreadPoolExecutor(_MAX_WORKERS) as pool:
         names = map(name_of, all_functions(service))
-        for one in filter(None, pool.map(partial(_read_plan, service), names)):
-            found.append(one)
-            if not len(found) % _PAGE:
-                say(f"checked {len(found)} functions …")
-    return sorted(found, key=place_of)
+        for plan in filter(None, pool.map(partial(_read_plan, service), names)):
+            plans.append(plan)
+            if not len(plans) % _PROGRESS_INTERVAL:
+                notify(f"checked {len(plans)} functions …")
+    return sorted(plans, key=restore_order)
 
 
 def _read_plan(service: Service, name: str) -> Plan | None:
     """Return a function's restore plan; None if it has nothing to restore, as before its first approval."""
-    response = service.ask("GET", _path(name), accept=(404,))
+    response = service.request("GET", _path(name), accept=(404,))
     if response.status != 404:
         return response.json()
     # If the route itself is unknown, a plain request raises the error that names both versions.
-    return service.get(_path(name)) if response.is_not_understood else None
+    return service.get(_path(name)) if response.is_unsupported else None
 
 
-def undelivered(service: Service) -> str:
+def broker_problem(service: Service) -> str:
     """Return why the Broker rejects or drops events; empty if it does not, or if that is unknown."""
     broker = service.find("/broker", 503)
-    if why := broker.get("why"):
-        return f"the Broker is not accepting events: {why}"
+    if reason := broker.get("why"):
+        return f"the Broker is not accepting events: {reason}"
     triggers = broker.get("unready_triggers")
-    return f"the Broker is dropping events: {few(triggers)}" if triggers else ""
+    return f"the Broker is dropping events: {summarize_names(triggers)}" if triggers else ""
 
 
-def renew(service: Service) -> Iterator[str]:
-    """Put back all functions with the environment's present settings; yield why one could not be."""
+def renew_all(service: Service) -> Iterator[str]:
+    """Reapply all functions with the environment's current settings. Yield each error."""
 
-    def one(path: str) -> str:
+    def function(path: str) -> str:
         try:
-            service.ask("POST", path, query={"renew": "true"})
+            service.request("POST", path, query={"renew": "true"})
         except CommandError as error:
             return f"{path}: {error.message}"
         return ""
 
-    with ThreadPoolExecutor(_TOGETHER) as pool:
-        yield from filter(None, pool.map(one, (_path(name_of(one)) for one in all_functions(service))))
+    with ThreadPoolExecutor(_MAX_WORKERS) as pool:
+        yield from filter(
+            None, pool.map(function, (_path(name_of(function)) for function in all_functions(service)))
+        )
 
 
-def carry_out(service: Service, planned: Iterable[Plan]) -> Iterator[Plan]:
-    """Restore functions, and yield each as it is when nothing more is done for it.
+def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
+    """Restore functions, and yield the final plan of each.
 
-    Raises CommandError if the service is out of reach. What it says of one function alone is why that one is
-    not back.
+    Raises CommandError if the control plane is unreachable. An error that concerns one function is reported
+    in that function's plan.
     """
-    waiting = {name_of(one): one for one in planned}
-    tries: Counter[tuple[str, str]] = Counter()
+    pending = {name_of(plan): plan for plan in plans}
+    attempts: Counter[tuple[str, str]] = Counter()
 
-    def step(before: Plan) -> Plan:
-        """Do what was planned for a function, and return what is to be done next."""
-        name, action = name_of(before), before["action"]
-        if action in _DONE and tries[name, action] < _TRIES:
-            answer = service.ask("POST", _path(name), accept=(_FULL, *_ERRORS))
-            if answer.status in _ERRORS:
-                tries[name, action] += 1
-                if tries[name, action] == _TRIES:
-                    return {**before, "action": "impossible", "why": refusal(answer, _path(name)).message}
-            elif answer.status != _FULL:  # a build that fails is not repeated
-                tries[name, action] += 1 if action == "heal" else _TRIES
+    def step(plan: Plan) -> Plan:
+        """Run a function's planned action, and return its next plan."""
+        name, action = name_of(plan), plan["action"]
+        if action in _ACTIVE_ACTIONS and attempts[name, action] < _MAX_ATTEMPTS:
+            response = service.request("POST", _path(name), accept=(_BUILD_QUEUE_FULL, *_RETRYABLE_STATUSES))
+            if response.status in _RETRYABLE_STATUSES:
+                attempts[name, action] += 1
+                if attempts[name, action] == _MAX_ATTEMPTS:
+                    return {
+                        **plan,
+                        "action": "impossible",
+                        "why": error_from_response(response, _path(name)).message,
+                    }
+            elif response.status != _BUILD_QUEUE_FULL:  # A failed build is not retried.
+                attempts[name, action] += 1 if action == "heal" else _MAX_ATTEMPTS
         return service.get(_path(name))
 
-    with ThreadPoolExecutor(_TOGETHER) as pool:
+    with ThreadPoolExecutor(_MAX_WORKERS) as pool:
         try:
-            while waiting:
-                for after in pool.map(step, list(waiting.values())):
-                    name, action = name_of(after), after["action"]
-                    waiting[name] = after
-                    if action != "wait" and (action not in _DONE or tries[name, action] >= _TRIES):
-                        yield waiting.pop(name)
-                time.sleep(_PAUSE_SECONDS if waiting else 0)
+            while pending:
+                for updated in pool.map(step, list(pending.values())):
+                    name, action = name_of(updated), updated["action"]
+                    pending[name] = updated
+                    if action != "wait" and (
+                        action not in _ACTIVE_ACTIONS or attempts[name, action] >= _MAX_ATTEMPTS
+                    ):
+                        yield pending.pop(name)
+                time.sleep(_POLL_SECONDS if pending else 0)
         finally:
             pool.shutdown(cancel_futures=True)
 
 
 def all_functions(service: Service) -> Iterator[dict[str, Any]]:
-    """Yield all functions as the service lists them."""
-    return (one for one in service.listed("functions") if one["phase"] != "deleted")
+    """Yield all functions that are not deleted."""
+    return (function for function in service.paginate("functions") if function["phase"] != "deleted")
 
 
 def _path(name: str) -> str:

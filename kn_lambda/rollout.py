@@ -8,15 +8,15 @@ from typing import Any
 from kn_lambda import conditions
 from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import seconds
-from kn_lambda.output import Output, shown
-from kn_lambda.responses import Answer
-from kn_lambda.run_texts import examples
+from kn_lambda.flags import parse_duration
+from kn_lambda.output import Output, sanitize
+from kn_lambda.responses import Response
+from kn_lambda.run_texts import format_examples
 
 
 def deadline(text: str) -> float:
     """Return the end of a timeout in monotonic seconds."""
-    return time.monotonic() + seconds(text)
+    return time.monotonic() + parse_duration(text)
 
 
 def wait(
@@ -30,104 +30,122 @@ def wait(
     *,
     turn: bool = False,
 ) -> dict[str, Any]:
-    """Return the function when a revision has its share of the traffic: this one, or a build's or trial's.
+    """Wait until a revision receives its share of traffic, and return the function.
 
-    With `turn` only until the build has left its queue. Raises CommandError with the reason if the revision
-    fails, waits after its trial, or has given its place to another one, and after the timeout.
+    The revision is given directly, or by its build or replay test. With `until_dequeued`, the wait ends when
+    the build leaves the queue.
+
+    Raises CommandError on timeout, or if the revision fails, is blocked by its replay test, or is superseded.
     """
     from automation.functions.status import Level, Reason, deployment_outcome, matching_replay_test
 
     path = function_path(name)
-    seen: Answer | None = None
-    told, has_verdict = "", False
+    previous: Response | None = None
+    last_line, has_verdict = "", False
     while True:
-        left = deadline - time.monotonic()
-        if left <= 0:
+        remaining = deadline - time.monotonic()
+        if remaining <= 0:
             raise CommandError(
                 f"{name} is not ready yet; the deployment continues", Exit.LATE, f"describe {name} --watch"
             )
-        answer = service.changed(path, seen, min(30, int(left) + 1)) if seen else service.ask("GET", path)
-        if answer.status == 304:
-            continue
-        seen = answer if "etag" in answer.headers else None
-        found = answer.json()
-        stands, tried = (
-            deployment_outcome(found, revision, build, trial),
-            matching_replay_test(found, build, trial),
+        response = (
+            service.wait_for_change(path, previous, min(30, int(remaining) + 1))
+            if previous
+            else service.request("GET", path)
         )
-        if tried.get("verdict") and not (has_verdict or turn):
+        if response.status == 304:
+            continue
+        previous = response if "etag" in response.headers else None
+        function = response.json()
+        condition, replay_test = (
+            deployment_outcome(function, revision, build, trial),
+            matching_replay_test(function, build, trial),
+        )
+        if replay_test.get("verdict") and not (has_verdict or turn):
             has_verdict = True
-            _tell_verdict(service, name, tried, output)
-        if stands is None or (turn and (found["build"] or {}).get("status") != "queued"):
-            return found
-        if stands.reason is Reason.TRIED:
-            ways = "".join(f"\n  to {one.label.lower()}: kn-lambda {one.command}" for one in stands.remedies)
+            _print_verdict(service, name, replay_test, output)
+        if condition is None or (turn and (function["build"] or {}).get("status") != "queued"):
+            return function
+        if condition.reason is Reason.TRIED:
+            remedies = "".join(
+                f"\n  to {remedy.label.lower()}: kn-lambda {remedy.command}" for remedy in condition.remedies
+            )
             raise CommandError(
-                f"nothing was rolled out; {stands.note.lower().removesuffix('.')}{ways}", Exit.WAITS
+                f"nothing was rolled out; {condition.note.lower().removesuffix('.')}{remedies}", Exit.WAITS
             )
-        if stands.level is not Level.WAITS:
-            failed = stands.as_json()
-            hint = next(iter(conditions.commands([failed])), "")
-            raise CommandError(f"{name}: " + "\n".join(conditions.lines(failed)), Exit.FAILED, hint)
-        if (stands.cause or stands.reason is Reason.TRYING) and stands.line != told:
-            told = stands.line
-            output.say(
-                f"  {shown(told)}" + (f"; {stands.note.lower().removesuffix('.')}" if stands.note else "")
+        if condition.level is not Level.WAITS:
+            failed = condition.as_json()
+            hint = next(iter(conditions.remedy_commands([failed])), "")
+            raise CommandError(f"{name}: " + "\n".join(conditions.format_lines(failed)), Exit.FAILED, hint)
+        if (condition.cause or condition.reason is Reason.TRYING) and condition.line != last_line:
+            last_line = condition.line
+            output.info(
+                f"  {sanitize(last_line)}"
+                + (f"; {condition.note.lower().removesuffix('.')}" if condition.note else "")
             )
-            if stands.reason is Reason.STARTING:
-                conditions.advise(conditions.commands([stands.as_json()]), output)
-        if not seen:  # A service without support for waiting.
+            if condition.reason is Reason.STARTING:
+                conditions.print_next_commands(conditions.remedy_commands([condition.as_json()]), output)
+        if not previous:  # The control plane does not support long polling.
             time.sleep(0.3)
 
 
-def _tell_verdict(service: Service, name: str, tried: Mapping[str, Any], output: Output) -> None:
-    output.say(shown(tried["verdict"]["text"]))
-    found = service.get(function_path(name, "trial"))
-    for line in examples(found["calls"] if found["id"] == tried["id"] else ()):
-        output.say(shown(line))
+def _print_verdict(service: Service, name: str, replay_test: Mapping[str, Any], output: Output) -> None:
+    output.info(sanitize(replay_test["verdict"]["text"]))
+    details = service.get(function_path(name, "trial"))
+    for line in format_examples(details["calls"] if details["id"] == replay_test["id"] else ()):
+        output.info(sanitize(line))
 
 
 @contextlib.contextmanager
-def going_on(name: str, build: str = "") -> Iterator[None]:
-    """Have Ctrl-C say that it ends the waiting only, and how to go on with that."""
+def explain_interrupt(name: str, build: str = "") -> Iterator[None]:
+    """On Ctrl-C, explain that the deployment continues and how to follow it."""
     try:
         yield
     except KeyboardInterrupt:
-        stopping = f"\n  to cancel it: kn-lambda build cancel {build}" if build else ""
+        cancel_hint = f"\n  to cancel it: kn-lambda build cancel {build}" if build else ""
         raise KeyboardInterrupt(
-            f"the deployment of {name} continues\n  to follow it: kn-lambda describe {name} --watch{stopping}"
+            f"the deployment of {name} continues\n  to follow it: kn-lambda describe {name} --watch{cancel_hint}"
         ) from None
 
 
-def report(name: str, found: dict[str, Any], output: Output, seconds: float, sample: str = "'{}'") -> None:
-    """Say how much of the traffic the newest revision has after so many seconds, and what comes next.
+def report(name: str, function: dict[str, Any], output: Output, seconds: float, sample: str = "'{}'") -> None:
+    """Print the newest revision's traffic share, the elapsed time and the next step.
 
-    `sample` is data for a first call, as it is typed.
+    `sample` is shell-quoted data for a first invocation.
     """
     from automation.events.configuration import describe_authentication, describe_handler, is_web
     from automation.functions.status import ADDRESS_REASONS
     from automation.functions.texts import describe_rollout_traffic
 
-    output.say(
-        f"revision {found['revision']} of {name} is ready: it {describe_rollout_traffic(found['rollout'])} ({seconds:.1f} s)"
+    output.info(
+        f"revision {function['revision']} of {name} is ready: it {describe_rollout_traffic(function['rollout'])} ({seconds:.1f} s)"
     )
-    current = conditions.status_of(found)["conditions"]
-    asks = (one for one in current if one["reason"] == "PromotionNeeded")
-    commands, url = conditions.commands(asks)[:1], found.get("public_url") or found.get("url")
-    if not commands and url and is_web(newest := found["revisions"][0]):
-        where = ", from inside the cluster" if ".svc" in url else ""
-        output.say(f"  it is {describe_handler(newest)}")
+    current = conditions.status_of(function)["conditions"]
+    promotions = (condition for condition in current if condition["reason"] == "PromotionNeeded")
+    commands, url = (
+        conditions.remedy_commands(promotions)[:1],
+        function.get("public_url") or function.get("url"),
+    )
+    if not commands and url and is_web(newest := function["revisions"][0]):
+        origin_note = ", from inside the cluster" if ".svc" in url else ""
+        output.info(f"  it is {describe_handler(newest)}")
         public, token = newest["configuration"].get("public"), ""
-        if public is not None and "public_url" in found:
-            # The field is missing if the service is older, or could not read the DomainMapping.
-            is_unchecked = url.startswith("https:") and "address_problem" not in found
-            soon = "; a new address may still be waiting for its certificate" if is_unchecked else ""
-            output.say(f"  it is public, {describe_authentication(public)}{soon}")
-            token = f' -H "Authorization: Bearer ${held}"' if (held := public["token_from"]) else ""
-        if pending := [one for one in current if one["reason"] in ADDRESS_REASONS]:
-            output.say(f"  {shown(pending[0]['line'])}")
-            conditions.advise(conditions.commands(pending), output)
+        if public is not None and "public_url" in function:
+            # The field is missing if the control plane is older, or could not read the DomainMapping.
+            is_unchecked = url.startswith("https:") and "address_problem" not in function
+            certificate_note = (
+                "; a new address may still be waiting for its certificate" if is_unchecked else ""
+            )
+            output.info(f"  it is public, {describe_authentication(public)}{certificate_note}")
+            token = (
+                f' -H "Authorization: Bearer ${token_variable}"'
+                if (token_variable := public["token_from"])
+                else ""
+            )
+        if pending := [condition for condition in current if condition["reason"] in ADDRESS_REASONS]:
+            output.info(f"  {sanitize(pending[0]['line'])}")
+            conditions.print_next_commands(conditions.remedy_commands(pending), output)
         else:
-            output.say(f"  next{where}: curl -i{token} {shown(url)}/")
+            output.info(f"  next{origin_note}: curl -i{token} {sanitize(url)}/")
     else:
-        conditions.advise(commands or [f"invoke {name} {sample}"], output)
+        conditions.print_next_commands(commands or [f"invoke {name} {sample}"], output)

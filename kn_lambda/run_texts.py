@@ -1,4 +1,4 @@
-"""Texts about runs: failed calls, Jobs, runs of durable functions, and the calls of trials."""
+"""Formats invocations, Jobs, durable runs and replay test results."""
 
 import json
 from collections import defaultdict
@@ -9,165 +9,182 @@ from typing import Any, Final
 
 from automation.functions import texts
 from kn_lambda.function_names import name_of
-from kn_lambda.output import Output, second, shown, shown_lines, table
+from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
 
 RUN_CHARACTERS: Final = texts.RUN_CHARACTERS
-OPEN: Final = ("waiting", "running")
+ACTIVE_STATES: Final = ("waiting", "running")
 """States of runs that have not ended."""
-_RESULT_CHARACTERS: Final = 80
-"""Longest result in the table of steps."""
-_EXAMPLES: Final = 3
-"""Calls that `deploy` names of those that fare alike."""
-_WAYS: Final = 5
-_EVENT_CHARACTERS: Final = 40
+_MAX_RESULT_LENGTH: Final = 80
+"""Maximum length of a result in the table of steps."""
+_MAX_EXAMPLES: Final = 3
+"""Maximum number of invocations that `deploy` shows for each kind of difference."""
+_MAX_GROUPS: Final = 5
+_MAX_EVENT_LENGTH: Final = 40
 
 Json = Mapping[str, Any]
 
 
-def place_of(run: Json) -> str:
-    """Return the place in the code where a run failed, such as `prices.py:14`; empty: not known."""
+def error_location(run: Json) -> str:
+    """Return the source location of a run's error, such as `prices.py:14`; empty if unknown."""
     frames = run["error"]["frames"]
     return f"{frames[-1]['file']}:{frames[-1]['line']}" if frames else ""
 
 
-def why(run: Json) -> str:
-    """Return why a run is as it is, on one line: its error, or what it waits for."""
+def status_message(run: Json) -> str:
+    """Return a run's error, or what it waits for, on one line."""
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
         return f"{texts.describe_wait(waits[0])}{more}"
-    told = str(run.get("obstacle") or first_line(run["error"]["message"]))
-    moment = run.get("next_try_at")
-    return f"next attempt {texts.format_future_time(moment, datetime.now(UTC))}: {told}" if moment else told
+    message = str(run.get("obstacle") or first_line(run["error"]["message"]))
+    next_attempt = run.get("next_try_at")
+    return (
+        f"next attempt {texts.format_future_time(next_attempt, datetime.now(UTC))}: {message}"
+        if next_attempt
+        else message
+    )
 
 
-def about(run: Json) -> str:
-    """Return what tells a call from others, on one line: subject, error, the beginning of its data."""
-    data, subject = (run.get("data_preview") or "")[:_RESULT_CHARACTERS], texts.subject_of(run)
-    return "  ".join(filter(None, (subject, why(run), data))) or f"{texts.event_of(run)} {run['event']['id']}"
+def summarize_invocation(run: Json) -> str:
+    """Summarize an invocation on one line: its subject, error and the start of its data."""
+    data, subject = (run.get("data_preview") or "")[:_MAX_RESULT_LENGTH], texts.subject_of(run)
+    return (
+        "  ".join(filter(None, (subject, status_message(run), data)))
+        or f"{texts.event_of(run)} {run['event']['id']}"
+    )
 
 
-def took(run: Json) -> str:
-    """Return how long a run's last call took; empty: not known."""
+def format_duration(run: Json) -> str:
+    """Return the duration of a run's last invocation; empty if unknown."""
     return "" if run.get("duration_ms") is None else texts.format_duration(run["duration_ms"] / 1000)
 
 
 def next_command(run: Json) -> str:
     """Return the command that is likely to come next; empty if the run ended well."""
     name = run["id"][:RUN_CHARACTERS]
-    asks = [one for one in run.get("waits_for") or () if one["type"] == "callback"]
-    if asks:
-        return f"callback {name} {quote(asks[0]['name'] or asks[0]['id']) + ' ' if len(asks) > 1 else ''}DATA"
-    if run["state"] in OPEN:
+    callbacks = [wait for wait in run.get("waits_for") or () if wait["type"] == "callback"]
+    if callbacks:
+        return f"callback {name} {quote(callbacks[0]['name'] or callbacks[0]['id']) + ' ' if len(callbacks) > 1 else ''}DATA"
+    if run["state"] in ACTIVE_STATES:
         return f"logs {name} --follow"
     if run["state"] == "succeeded" or run.get("next_try_at"):
         return ""
-    failed = [one for one in run.get("steps") or () if one["state"] != "succeeded" and one["parent"] is None]
+    failed = [
+        step for step in run.get("steps") or () if step["state"] != "succeeded" and step["parent"] is None
+    ]
     return f"retry {name}" + (f" --from {quote(failed[-1]['name'] or failed[-1]['id'])}" if failed else "")
 
 
-def lines_of(run: Json, output: Output) -> Iterator[str]:
-    """Yield the lines that tell of a run, what matters most first."""
+def format_run(run: Json, output: Output) -> Iterator[str]:
+    """Yield the lines that describe a run, most important first."""
     error = run["error"]
     if error["message"]:
-        yield output.paint("red", shown(first_line(error["message"])), output.out)
+        yield output.colorize("red", sanitize(first_line(error["message"])), output.out)
     for frame in reversed(error["frames"]):
-        where = f" in {shown(frame['function'])}" if frame["function"] else ""
-        yield f"  {shown(frame['file'])}, line {frame['line']}{where}"
-    yield _story(run, output)
-    for one in run.get("waits_for") or ():
-        until = f", ends {_at(one['until'], output)}" if one["until"] else ""
-        yield f"waiting for {shown(texts.describe_wait(one))}; started {_at(one['began_at'], output)}{until}"
-        if one["question"]:
-            yield f"  question: {shown(one['question'])}"
+        function_note = f" in {sanitize(frame['function'])}" if frame["function"] else ""
+        yield f"  {sanitize(frame['file'])}, line {frame['line']}{function_note}"
+    yield _summarize_run(run, output)
+    for wait in run.get("waits_for") or ():
+        until = f", ends {_time_phrase(wait['until'], output)}" if wait["until"] else ""
+        yield f"waiting for {sanitize(texts.describe_wait(wait))}; started {_time_phrase(wait['began_at'], output)}{until}"
+        if wait["question"]:
+            yield f"  question: {sanitize(wait['question'])}"
     if run.get("obstacle"):
-        yield shown(run["obstacle"])
-    if far := run.get("progress"):
-        yield f"progress: {shown(texts.format_progress(far))}"
+        yield sanitize(run["obstacle"])
+    if progress := run.get("progress"):
+        yield f"progress: {sanitize(texts.format_progress(progress))}"
     event = run["event"]
-    yield f"event {shown(event['type'])} {shown(event['id'])} from {shown(event['source'])}"
+    yield f"event {sanitize(event['type'])} {sanitize(event['id'])} from {sanitize(event['source'])}"
     for name in ("data", "result"):
         if run.get(name) is not None:
-            yield f"{name} {shown(json.dumps(run[name], ensure_ascii=False))}"
+            yield f"{name} {sanitize(json.dumps(run[name], ensure_ascii=False))}"
     if run.get("data_withheld"):
         yield "viewing the data and the result requires the `data` permission"
     if run.get("steps"):
         yield ""
-        yield table(("STEP", "STATE", "STARTED", "ENDED", "ATTEMPTS", "RESULT"), _rows(run["steps"]))
+        yield table(("STEP", "STATE", "STARTED", "ENDED", "ATTEMPTS", "RESULT"), _step_rows(run["steps"]))
     if run["lines"]:
         yield ""
         for line in run["lines"]:
             level = f"{line['level']}: " if line["level"] else ""
-            moment = output.paint("dim", line["time"][11:23], output.out)
-            yield f"{moment}  {level}{shown_lines(line['text'])}"
+            timestamp = output.colorize("dim", line["time"][11:23], output.out)
+            yield f"{timestamp}  {level}{sanitize_lines(line['text'])}"
 
 
-def _rows(steps: Sequence[Json]) -> Iterator[Sequence[object]]:
-    """Yield the rows of steps, each below the one that it is a part of."""
+def _step_rows(steps: Sequence[Json]) -> Iterator[Sequence[object]]:
+    """Yield the table rows of steps, each indented below its parent."""
     depths: dict[str, int] = {}
-    for one in steps:
-        depths[one["id"]] = depth = depths.get(one["parent"], -1) + 1
-        error = one["error"] or {}
-        told = ": ".join(filter(None, [error.get("code"), first_line(error.get("message") or "")]))
-        value = "" if one["result"] is None else json.dumps(one["result"], ensure_ascii=False)
-        result = value if one["state"] == "succeeded" else told
-        result += f" (by {one['by']})" if one.get("by") else ""
+    for step in steps:
+        depths[step["id"]] = depth = depths.get(step["parent"], -1) + 1
+        error = step["error"] or {}
+        error_text = ": ".join(filter(None, [error.get("code"), first_line(error.get("message") or "")]))
+        value = "" if step["result"] is None else json.dumps(step["result"], ensure_ascii=False)
+        result = value if step["state"] == "succeeded" else error_text
+        result += f" (by {step['by']})" if step.get("by") else ""
         yield (
-            "  " * depth + (one["name"] or one["type"]),
-            one["state"],
-            second(one["began_at"]),
-            f"until {second(one['until'])}" if one["until"] else second(one["ended_at"]),
-            one["attempts"] or "",
-            result if len(result) <= _RESULT_CHARACTERS else f"{result[:_RESULT_CHARACTERS]}…",
+            "  " * depth + (step["name"] or step["type"]),
+            step["state"],
+            truncate_to_seconds(step["began_at"]),
+            f"until {truncate_to_seconds(step['until'])}"
+            if step["until"]
+            else truncate_to_seconds(step["ended_at"]),
+            step["attempts"] or "",
+            result if len(result) <= _MAX_RESULT_LENGTH else f"{result[:_MAX_RESULT_LENGTH]}…",
         )
 
 
-def _story(run: Json, output: Output) -> str:
-    """Return what became of a run, in a sentence."""
+def _summarize_run(run: Json, output: Output) -> str:
+    """Describe a run's outcome in one sentence."""
     revision = f", revision {run['revision']}" if run["revision"] else ""
-    tries = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
-    what = f"{name_of(run)}{revision}"
+    attempts = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
+    subject = f"{name_of(run)}{revision}"
     if run["kind"] == "job":
         cost = f", cost ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
-        begun = f"started {tries}" if run["attempts"] else "not started yet"
-        return f"{what}: {run['state']}, {begun}{cost}, last updated {_at(run['ended_at'], output)}"
+        started = f"started {attempts}" if run["attempts"] else "not started yet"
+        return f"{subject}: {run['state']}, {started}{cost}, last updated {_time_phrase(run['ended_at'], output)}"
     if run["kind"] == "durable":
-        ended = "" if run["state"] in OPEN else f", ended {_at(run['ended_at'], output)}"
-        return f"{what}: {run['state']}, started {_at(run['began_at'], output)}{ended}"
-    if [one["what"] for one in run["history"]] == ["succeeded"]:
-        return f"{what} succeeded {_at(run['ended_at'], output)} and took {took(run)}"
+        ended = "" if run["state"] in ACTIVE_STATES else f", ended {_time_phrase(run['ended_at'], output)}"
+        return f"{subject}: {run['state']}, started {_time_phrase(run['began_at'], output)}{ended}"
+    if [entry["what"] for entry in run["history"]] == ["succeeded"]:
+        return f"{subject} succeeded {_time_phrase(run['ended_at'], output)} and took {format_duration(run)}"
     more = f" (and {run['more']} more with the same error)" if run["more"] else ""
-    following = f"; the next attempt is {_at(run['next_try_at'], output)}" if run.get("next_try_at") else ""
-    return f"{what} failed {tries}{more}, most recently {_at(run['ended_at'], output)}{following}"
+    next_attempt = (
+        f"; the next attempt is {_time_phrase(run['next_try_at'], output)}" if run.get("next_try_at") else ""
+    )
+    return f"{subject} failed {attempts}{more}, most recently {_time_phrase(run['ended_at'], output)}{next_attempt}"
 
 
-def _at(moment: str, output: Output) -> str:
-    """Return a time as the end of a sentence."""
-    return output.when(moment) if output.out.isatty() else f"at {second(moment)}"
+def _time_phrase(timestamp: str, output: Output) -> str:
+    """Format a timestamp for the end of a sentence."""
+    return output.format_time(timestamp) if output.out.isatty() else f"at {truncate_to_seconds(timestamp)}"
 
 
 def first_line(text: str) -> str:
-    """Return the first line of a text."""
+    """Return the first line of a string."""
     return text.partition("\n")[0]
 
 
-def examples(calls: Sequence[Json]) -> Iterator[str]:
-    """Yield lines with some calls of a trial for each way to differ or to fail."""
-    alike = defaultdict[str, list[Json]](list)
-    for one in (one for one in calls if one["kind"] in ("fails", "differs")):
-        alike[one["what"]].append(one)
-    for group in sorted(alike.values(), key=lambda group: (group[0]["kind"] != "fails", -len(group)))[:_WAYS]:
-        for one in group[:_EXAMPLES]:
-            yield f"  {one['id'][:RUN_CHARACTERS]}  {event_of(one)}: {how(one)}"
-        if more := group[_EXAMPLES:]:
+def format_examples(invocations: Sequence[Json]) -> Iterator[str]:
+    """Yield example invocations from a replay test for each kind of difference or failure."""
+    groups = defaultdict[str, list[Json]](list)
+    for invocation in (
+        invocation for invocation in invocations if invocation["kind"] in ("fails", "differs")
+    ):
+        groups[invocation["what"]].append(invocation)
+    for group in sorted(groups.values(), key=lambda group: (group[0]["kind"] != "fails", -len(group)))[
+        :_MAX_GROUPS
+    ]:
+        for invocation in group[:_MAX_EXAMPLES]:
+            yield f"  {invocation['id'][:RUN_CHARACTERS]}  {invocation_label(invocation)}: {describe_difference(invocation)}"
+        if more := group[_MAX_EXAMPLES:]:
             yield f"  and {len(more)} more like these"
 
 
-def how(call: Json) -> str:
-    """Return how a call differs or fails."""
-    return ": ".join(filter(None, (call["what"], call["example"])))
+def describe_difference(invocation: Json) -> str:
+    """Describe how a replayed invocation differs or fails."""
+    return ": ".join(filter(None, (invocation["what"], invocation["example"])))
 
 
-def event_of(call: Json) -> str:
-    """Return what tells a call from others."""
-    text: str = call["subject"] or call["data"] or "invocation"
-    return text if len(text) <= _EVENT_CHARACTERS else f"{text[:_EVENT_CHARACTERS]}…"
+def invocation_label(invocation: Json) -> str:
+    """Return a short label that identifies a replayed invocation."""
+    text: str = invocation["subject"] or invocation["data"] or "invocation"
+    return text if len(text) <= _MAX_EVENT_LENGTH else f"{text[:_MAX_EVENT_LENGTH]}…"

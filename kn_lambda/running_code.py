@@ -1,4 +1,4 @@
-"""The code that a function runs with, as the service keeps it."""
+"""Downloads a function's deployed code from the control plane."""
 
 import io
 import posixpath
@@ -9,29 +9,28 @@ from typing import Any
 from kn_lambda.client import Service, function_path
 
 
-def archive_of(service: Service, name: str, revision: int) -> tarfile.TarFile | None:
-    """Return the code of a revision; None if it is not kept. Raises CommandError."""
-    answer = service.ask("GET", function_path(name, "revisions", revision, "code"), accept=(404,))
+def download_archive(service: Service, name: str, revision: int) -> tarfile.TarFile | None:
+    """Return a revision's code; None if it is no longer stored. Raises CommandError."""
+    response = service.request("GET", function_path(name, "revisions", revision, "code"), accept=(404,))
     try:
-        return None if answer.status == 404 else tarfile.open(fileobj=io.BytesIO(answer.body))
+        return None if response.status == 404 else tarfile.open(fileobj=io.BytesIO(response.body))
     except tarfile.ReadError:
-        raise answer.unexpected("an archive") from None
+        raise response.unexpected_error("an archive") from None
 
 
-def files_of(service: Service, name: str, function: Mapping[str, Any]) -> Collection[str]:
-    """Return the paths of the files that a function has, relative to its folder.
-
-    They are those of the newest revision that became ready.
-    """
+def list_deployed_files(service: Service, name: str, function: Mapping[str, Any]) -> Collection[str]:
+    """Return the file paths of the newest revision that became ready, relative to its folder."""
     revisions = function.get("revisions", ())
-    running = next((one for one in revisions if one.get("ready_at") and not one.get("failure")), None)
-    archive = archive_of(service, name, running["revision"]) if running else None
+    running = next(
+        (revision for revision in revisions if revision.get("ready_at") and not revision.get("failure")), None
+    )
+    archive = download_archive(service, name, running["revision"]) if running else None
     if archive is None:
         return ()
     from automation.source.monorepos import FOLDER_FILE
 
     with archive:
         names = archive.getnames()
-        place = archive.extractfile(FOLDER_FILE) if FOLDER_FILE in names else None
-        folder = place.read().decode().strip() if place else ""
+        marker = archive.extractfile(FOLDER_FILE) if FOLDER_FILE in names else None
+        folder = marker.read().decode().strip() if marker else ""
     return {posixpath.relpath(path, folder or ".") for path in names}

@@ -1,7 +1,7 @@
-"""The automation service's URL and token, and the default third party.
+"""Resolves the control plane's URL and token, and the default tenant.
 
-Precedence: flags, variables (`KN_LAMBDA_SERVER`, `_TOKEN`, `_THIRD_PARTY`, `_CONTEXT`), a context of the
-configuration file, and a platform that runs on this machine.
+Precedence: flags, variables (`KN_LAMBDA_SERVER`, `_TOKEN`, `_THIRD_PARTY`, `_CONTEXT`), a context in the
+configuration file, and the local platform.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS
 
-_LOCAL_THIRD_PARTY: Final = "demo"
+_LOCAL_TENANT: Final = "demo"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,46 +34,46 @@ class Settings:
     """Where the functions run, if that is known; see `kn_lambda.cluster`."""
     token: str = ""
     third_party: str = ""
-    """Third party of functions whose name does not contain one."""
+    """Default tenant, for function names that do not include one."""
     context: str = ""
     origins: Mapping[str, str] = field(default_factory=dict)
 
 
 def config_file(env: Mapping[str, str]) -> Path:
     """Return the path of the configuration file."""
-    return _own_folder(env, "XDG_CONFIG_HOME", ".config") / "config.yaml"
+    return _xdg_folder(env, "XDG_CONFIG_HOME", ".config") / "config.yaml"
 
 
 def state_folder(env: Mapping[str, str]) -> Path:
-    """Return the folder for local platforms: notes about them, and the data of one outside a checkout.
+    """Return the folder for the registry of local platforms, and for data outside a checkout.
 
-    Containers may have no home that can be written to. Then it is a private folder among temporary files.
+    A container may have no writable home. A private temporary folder is used then.
     """
-    usual = _own_folder(env, "XDG_STATE_HOME", ".local/state")
-    above = next(each for each in (usual, *usual.parents) if os.path.exists(each))
-    if not os.access(above, os.W_OK | os.X_OK):
+    default = _xdg_folder(env, "XDG_STATE_HOME", ".local/state")
+    existing_parent = next(path for path in (default, *default.parents) if os.path.exists(path))
+    if not os.access(existing_parent, os.W_OK | os.X_OK):
         with contextlib.suppress(OSError):
             private = Path("/", env.get("TMPDIR") or "tmp", f"kn-lambda-{os.getuid()}")
             private.mkdir(mode=0o700, exist_ok=True)
             status = private.lstat()
             if stat.S_ISDIR(status.st_mode) and status.st_uid == os.getuid() and not status.st_mode & 0o022:
                 return private
-    return usual
+    return default
 
 
 def cache_folder(env: Mapping[str, str]) -> Path:
-    """Return the folder for what can be made again."""
-    return _own_folder(env, "XDG_CACHE_HOME", ".cache")
+    """Return the cache folder."""
+    return _xdg_folder(env, "XDG_CACHE_HOME", ".cache")
 
 
-def _own_folder(env: Mapping[str, str], variable: str, usual: str) -> Path:
-    """Return this program's folder of a kind, by the XDG Base Directory Specification.
+def _xdg_folder(env: Mapping[str, str], variable: str, default: str) -> Path:
+    """Return one of this program's folders, by the XDG Base Directory Specification.
 
-    It is never relative: the folder that a command runs in may be somebody else's.
+    The path is never relative, because the working directory may be untrusted.
     """
-    named = Path(env.get(variable, ""))
+    configured = Path(env.get(variable, ""))
     home = Path("/", os.path.expanduser(env.get("HOME") or "~"))
-    return (named if named.is_absolute() else home / usual) / "kn-lambda"
+    return (configured if configured.is_absolute() else home / default) / "kn-lambda"
 
 
 def read_config(path: Path) -> dict[str, Any]:
@@ -83,12 +83,12 @@ def read_config(path: Path) -> dict[str, Any]:
     import yaml
 
     try:
-        found = yaml.safe_load(textfiles.read(path)) or {}
+        config = yaml.safe_load(textfiles.read(path)) or {}
     except (yaml.YAMLError, textfiles.UnreadableText, OSError) as error:
         raise CommandError(f"cannot read {path}: {error}", Exit.MISUSED) from error
-    if not isinstance(found, dict) or not isinstance(found.get("contexts", {}), dict):
+    if not isinstance(config, dict) or not isinstance(config.get("contexts", {}), dict):
         raise CommandError(f"{path}: `contexts` must map names to contexts", Exit.MISUSED)
-    return found
+    return config
 
 
 def write_config(path: Path, content: Mapping[str, Any]) -> None:
@@ -98,13 +98,13 @@ def write_config(path: Path, content: Mapping[str, Any]) -> None:
     """
     import yaml
 
-    beside = path.with_suffix(f".{os.getpid()}")
+    temporary = path.with_suffix(f".{os.getpid()}")
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        private = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with open(private, "w", encoding="utf-8") as file:
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with open(descriptor, "w", encoding="utf-8") as file:
             yaml.safe_dump(dict(content), file, sort_keys=False)
-        beside.replace(path)
+        temporary.replace(path)
     except OSError as error:
         raise CommandError(
             f"cannot write {path}: {error.strerror}",
@@ -113,10 +113,13 @@ def write_config(path: Path, content: Mapping[str, Any]) -> None:
         ) from error
 
 
-def context_of(given: Mapping[str, str | None], env: Mapping[str, str]) -> tuple[str, Mapping[str, Any]]:
-    """Return name and values of a command's context; the built-in ones have none. Raises CommandError."""
+def resolve_context(flags: Mapping[str, str | None], env: Mapping[str, str]) -> tuple[str, Mapping[str, Any]]:
+    """Return the selected context's name and values. Raises CommandError.
+
+    Built-in contexts have no values.
+    """
     config = read_config(config_file(env))
-    name = given.get("context") or env.get("KN_LAMBDA_CONTEXT") or config.get("current") or LOCAL
+    name = flags.get("context") or env.get("KN_LAMBDA_CONTEXT") or config.get("current") or LOCAL
     contexts = {LOCAL: {}, **config.get("contexts", {})}
     if name not in (*contexts, REVIEWER):
         raise CommandError(
@@ -127,11 +130,11 @@ def context_of(given: Mapping[str, str | None], env: Mapping[str, str]) -> tuple
     return name, contexts.get(name) or {}
 
 
-def find(given: Mapping[str, str | None], env: Mapping[str, str], folder: Path) -> Settings:
+def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], folder: Path) -> Settings:
     """Return the settings for a command in a folder. Raises CommandError."""
-    name, context = context_of(given, env)
+    name, context = resolve_context(flags, env)
     layers: list[tuple[str, Mapping[str, Any]]] = [
-        ("flag", given),
+        ("flag", flags),
         (
             "environment",
             {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in ("server", "token", "third_party")},
@@ -140,26 +143,28 @@ def find(given: Mapping[str, str | None], env: Mapping[str, str], folder: Path) 
     if name != LOCAL and (context or name != REVIEWER):
         layers.append((f"context {name} of {config_file(env)}", context))
     elif not any(layer.get("server") for _, layer in layers):
-        layers += _local(folder, env, name)
-    return _merged(layers, name)
+        layers += _local_platform_layer(folder, env, name)
+    return _merge_layers(layers, name)
 
 
-def _merged(layers: list[tuple[str, Mapping[str, Any]]], context: str) -> Settings:
-    found = Settings(context=context)
+def _merge_layers(layers: list[tuple[str, Mapping[str, Any]]], context: str) -> Settings:
+    settings = Settings(context=context)
     for origin, layer in layers:
         for key in ("server", "kube", "token", "third_party"):
-            if layer.get(key) and not getattr(found, key) and not (key == "kube" and found.server):
-                changed: dict[str, Any] = {key: layer[key], "origins": {**found.origins, key: origin}}
+            if layer.get(key) and not getattr(settings, key) and not (key == "kube" and settings.server):
+                changed: dict[str, Any] = {key: layer[key], "origins": {**settings.origins, key: origin}}
                 if key in ("server", "kube"):
                     changed["cluster"] = layer.get("kube") or {}
-                found = replace(found, **changed)
-    return found
+                settings = replace(settings, **changed)
+    return settings
 
 
-def _local(folder: Path, env: Mapping[str, str], context: str) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Yield the local platform that a command in the folder means, if there is one. Raises CommandError."""
-    if found := local_platforms.nearest(folder, state_folder(env)):
-        data, addresses = found
+def _local_platform_layer(
+    folder: Path, env: Mapping[str, str], context: str
+) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Yield the settings of the nearest local platform, if there is one. Raises CommandError."""
+    if platform := local_platforms.find_nearest(folder, state_folder(env)):
+        data, addresses = platform
         if not (data / TOKENS[context]).exists():
             raise CommandError(
                 f"the local platform in {data} has no token for the context {context} yet; restart "
@@ -171,13 +176,13 @@ def _local(folder: Path, env: Mapping[str, str], context: str) -> Iterator[tuple
             {
                 "server": addresses.service,
                 "token": (data / TOKENS[context]).read_text().strip(),
-                "third_party": _LOCAL_THIRD_PARTY,
+                "third_party": _LOCAL_TENANT,
                 "kube": {"api": addresses.api, "kubeconfig": str(data / "kubeconfig")},
             },
         )
 
 
-def address(text: str) -> str:
+def normalize_url(text: str) -> str:
     """Return a service's URL in a form that paths can be appended to. Raises CommandError."""
     try:
         parts = urlsplit(text)
@@ -188,7 +193,7 @@ def address(text: str) -> str:
     raise CommandError(f"invalid URL {text!r}: use http://HOST or https://HOST", Exit.MISUSED)
 
 
-def warn_of_readers(path: Path) -> str:
+def permissions_warning(path: Path) -> str:
     """Return a warning if other users can read the file with tokens; empty otherwise."""
     try:
         open_to_others = path.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from kn_lambda.local_platforms import found_everywhere
+from kn_lambda.local_platforms import advertise
 from kn_lambda.settings import state_folder
 
 
@@ -46,7 +46,7 @@ def main() -> int:
             return asyncio.run(commands_of.deploy(console, arguments.folder, work))
         if arguments.command == "demo":
             return asyncio.run(commands_of.demo(console, work, arguments.traces))
-        with found_everywhere(work, state_folder(os.environ)):
+        with advertise(work, state_folder(os.environ)):
             return asyncio.run(commands_of.run(console, work, arguments.traces, fresh=arguments.fresh))
     except DeployFailed as error:
         commands_of.failure(console, "failed", error)

@@ -20,7 +20,7 @@ from urllib.parse import quote
 import aiohttp
 
 from emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
-from kn_lambda.project_files import files_of
+from kn_lambda.project_files import list_files
 
 THIRD_PARTY_LABEL = "build.notifi.network/third-party-id"
 PARSER_LABEL = "build.notifi.network/parser-id"
@@ -70,7 +70,7 @@ class Client:
         Returns the number of files. Raises CommandError for a folder that is no function.
         """
         bucket = f"{self.addresses.storage}/{SOURCE_BUCKET}"
-        keys = {f"global/parser/{parser_id}/{path}": file for path, file in files_of(folder).items()}
+        keys = {f"global/parser/{parser_id}/{path}": file for path, file in list_files(folder).items()}
         for stale in await self._keys(bucket, f"global/parser/{parser_id}/") - keys.keys():
             await self._request("DELETE", f"{bucket}/{quote(stale)}")
         for key, file in keys.items():

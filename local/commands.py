@@ -123,7 +123,7 @@ async def run(console: Console, work: Path = WORK, traces: str = "", *, fresh: b
 def _note(addresses: Addresses) -> None:
     """Have kn-lambda take the platform for this user's own."""
     with contextlib.suppress(OSError):  # A home that cannot be written to.
-        local_platforms.note(
+        local_platforms.register(
             Path(addresses.data),
             local_platforms.Addresses(addresses.service, addresses.api),
             state_folder(os.environ),

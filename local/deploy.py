@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 import textfiles
 from emulator.addresses import NAMESPACE, SOURCE_BUCKET
 from kn_lambda.errors import CommandError
-from kn_lambda.function_yaml import manifest_of
+from kn_lambda.function_yaml import read_manifest
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
 from local.event_recorder import EventRecorder, Seen
 from local.progress import Phase, Timeline
@@ -71,7 +71,7 @@ class Example:
         if not folder.is_dir():
             raise DeployFailed(f"{folder} is not a folder; specify a function folder, such as examples/hello")
         try:
-            spec = manifest_of(folder).get("spec") or {}
+            spec = read_manifest(folder).get("spec") or {}
         except CommandError as error:
             raise DeployFailed(error.message) from None
         return cls(folder, read("event.json"), read("expected.json"), spec)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from emulator.addresses import SOURCE_BUCKET
 from kn_lambda.errors import CommandError
-from kn_lambda.project_files import files_of
+from kn_lambda.project_files import list_files
 from local.client import Client
 from local.deploy import THIRD_PARTY
 
@@ -55,7 +55,7 @@ def digest(files: Mapping[str, Path]) -> str:
 def _sent(folder: Path) -> Mapping[str, Path]:
     """Return the files that a deployment sends; none if it is refused, which it then tells."""
     try:
-        return files_of(folder)
+        return list_files(folder)
     except CommandError:
         return {}
 

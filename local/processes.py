@@ -24,7 +24,7 @@ from emulator.addresses import OBJECTS, Addresses
 from emulator.log_files import shorten
 from emulator.ports import Ports, free_port
 from kn_lambda import restoration
-from kn_lambda.child_processes import tied
+from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.client import Service
 from kn_lambda.settings import Settings
 from local import stack, unused_images
@@ -187,7 +187,7 @@ class Session:
         assert self.addresses is not None
         token = tokens_file(self.addresses).read_text().strip()
         with Service(Settings(server=self.addresses.service, token=token)) as service:
-            for why in restoration.renew(service):
+            for why in restoration.renew_all(service):
                 _LOG.warning("failed to restore a function: %s", why)
 
     async def _start_service(
@@ -241,7 +241,7 @@ class Session:
         with self.log(name).open("ab") as log:
             shorten(self.log(name))
             self._children[name] = await asyncio.create_subprocess_exec(
-                *tied([sys.executable, "-m", *module], signal.SIGTERM),
+                *with_parent_death_signal([sys.executable, "-m", *module], signal.SIGTERM),
                 cwd=ROOT,
                 env=variables,
                 stdin=asyncio.subprocess.DEVNULL,

@@ -13,7 +13,7 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
-from kn_lambda.output import shown
+from kn_lambda.output import sanitize
 
 
 class Phase(enum.StrEnum):
@@ -144,4 +144,4 @@ def _table(phases: list[Phase], title: str | None = None) -> Table:
 
 def visible(words: object, style: str = "") -> Text:
     r"""Return text without markup: brackets are literal, an escape character is shown as `\x1b`."""
-    return Text("\n".join(map(shown, str(words).replace("\r\n", "\n").split("\n"))), style)
+    return Text("\n".join(map(sanitize, str(words).replace("\r\n", "\n").split("\n"))), style)

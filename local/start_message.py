@@ -44,7 +44,11 @@ def command() -> str:
     path = Path(sys.executable).with_name(hints.NAME)
     if not path.exists():
         return hints.NAME
-    return shlex.quote(str(path)) if sys.prefix == os.environ.get("VIRTUAL_ENV") else hints.program(str(path))
+    return (
+        shlex.quote(str(path))
+        if sys.prefix == os.environ.get("VIRTUAL_ENV")
+        else hints.program_name(str(path))
+    )
 
 
 def next_steps(addresses: Addresses) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,6 @@
-"""`completion`: a completion script for a shell, and what it offers when Tab is pressed.
+"""`completion`: shell completion scripts and their suggestions.
 
-The scripts ask `kn-lambda __complete` what may be typed next.
+The scripts call `kn-lambda __complete` to get the suggestions.
 """
 
 import contextlib
@@ -17,7 +17,7 @@ from typing import Any, Final
 from kn_lambda.command_list import ALIASES, COMMANDS, FORMER_COMMANDS
 from kn_lambda.errors import CommandError
 from kn_lambda.flags import COMMON, FLAGS
-from kn_lambda.output import Output, shown
+from kn_lambda.output import Output, sanitize
 
 _BASH: Final = r"""
 _kn_lambda() {
@@ -68,72 +68,72 @@ complete -c kn-lambda -f -a '(__kn_lambda)'
 _SCRIPTS: Final = {"bash": _BASH, "zsh": _ZSH, "fish": _FISH}
 
 
-def completion(given: Namespace, output: Output) -> None:
+def completion(args: Namespace, output: Output) -> None:
     """Print the script."""
-    output.out.write(_SCRIPTS[given.shell].lstrip("\n"))
+    output.out.write(_SCRIPTS[args.shell].lstrip("\n"))
 
 
-Offer = tuple[str, str]
-"""A word, and what it means."""
+Suggestion = tuple[str, str]
+"""A word and its description."""
 
 FILES: Final = ":files"
 FOLDERS: Final = ":folders"
-"""Words that have the shell offer these itself."""
-_SECONDS: Final = 3
-"""Longest wait for the service: the shell is blocked meanwhile."""
-_MOST: Final = 1000
-_RUN: Final = re.compile(r"[0-9a-f]{6,16}")
-_ENV: Final = "new doctor restore up preview refresh destroy config stack state cancel"
+"""Markers that make the shell complete paths itself."""
+_TIMEOUT_SECONDS: Final = 3
+"""Timeout for the control plane. The shell is blocked while it waits."""
+_MAX_FUNCTIONS: Final = 1000
+_RUN_ID: Final = re.compile(r"[0-9a-f]{6,16}")
+_ENV_SUBCOMMANDS: Final = "new doctor restore up preview refresh destroy config stack state cancel"
 
 
-def print_offers(words: list[str]) -> int:
-    """Print what may be in the place of the last word. Nothing is an error: the shell has no place for it."""
+def print_suggestions(words: list[str]) -> int:
+    """Print the completions of the last word. Errors are ignored, as the shell cannot show them."""
 
-    def leave(number: int, frame: object) -> None:
+    def handle_timeout(number: int, frame: object) -> None:
         sys.exit(0)
 
-    signal.signal(signal.SIGALRM, leave)
-    signal.alarm(_SECONDS)
-    typed, current = _joined(words or [""])
+    signal.signal(signal.SIGALRM, handle_timeout)
+    signal.alarm(_TIMEOUT_SECONDS)
+    previous, current = _split_words(words or [""])
     with contextlib.suppress(CommandError):
-        for word, text in sorted(set(_after(typed, current))):
+        for word, text in sorted(set(_suggest(previous, current))):
             if word.startswith(current) or word in (FILES, FOLDERS):
                 sys.stdout.write(f"{word}\t{text}\n" if text else f"{word}\n")
     return 0
 
 
-def _joined(words: list[str]) -> tuple[list[str], str]:
-    """Return the words before the last one, and that. bash makes several of `@event.json`."""
-    found: list[str] = []
+def _split_words(words: list[str]) -> tuple[list[str], str]:
+    """Return the preceding words and the last word. Rejoins `@event.json`, which bash splits."""
+    joined: list[str] = []
     for word in words:
-        if found and found[-1] == "@":
-            found[-1] += word
+        if joined and joined[-1] == "@":
+            joined[-1] += word
         else:
-            found.append(word)
-    return found[:-1], found[-1]
+            joined.append(word)
+    return joined[:-1], joined[-1]
 
 
-def _after(typed: list[str], current: str) -> Iterator[Offer]:
-    name = ALIASES.get(typed[0], typed[0]) if typed else ""
-    if name == "env" and f"env {' '.join(typed[1:2])}" not in COMMANDS:
-        yield from ((word, "") for word in _ENV.split() if len(typed) == 1)
+def _suggest(previous: list[str], current: str) -> Iterator[Suggestion]:
+    name = ALIASES.get(previous[0], previous[0]) if previous else ""
+    if name == "env" and f"env {' '.join(previous[1:2])}" not in COMMANDS:
+        yield from ((word, "") for word in _ENV_SUBCOMMANDS.split() if len(previous) == 1)
         return
-    if typed[1:] and name in COMMANDS and (name == "env" or not COMMANDS[name][1]):
-        name = ALIASES.get(f"{name} {typed[1]}", f"{name} {typed[1]}")
+    if previous[1:] and name in COMMANDS and (name == "env" or not COMMANDS[name][1]):
+        name = ALIASES.get(f"{name} {previous[1]}", f"{name} {previous[1]}")
     if not name or (name in COMMANDS and not COMMANDS[name][1]):
-        yield from _commands(f"{name} " if name else "")
+        yield from _suggest_commands(f"{name} " if name else "")
     elif name in COMMANDS:
-        yield from _arguments(name, typed[len(name.split()) :], current)
+        yield from _suggest_arguments(name, previous[len(name.split()) :], current)
 
 
-def _commands(inside: str) -> Iterator[Offer]:
-    for name, meant in (*((name, name) for name in COMMANDS), *ALIASES.items()):
-        if name.startswith(inside) and " " not in name[len(inside) :] and name not in FORMER_COMMANDS:
-            yield name[len(inside) :], COMMANDS[meant][0]
+def _suggest_commands(prefix: str) -> Iterator[Suggestion]:
+    for name, target in (*((name, name) for name in COMMANDS), *ALIASES.items()):
+        if name.startswith(prefix) and " " not in name[len(prefix) :] and name not in FORMER_COMMANDS:
+            yield name[len(prefix) :], COMMANDS[target][0]
 
 
-def _arguments(command: str, typed: list[str], current: str) -> Iterator[Offer]:
-    """Yield the flags, or what the current argument may be."""
+def _suggest_arguments(command: str, previous: list[str], current: str) -> Iterator[Suggestion]:
+    """Yield the flags, or the possible values of the current argument."""
     flags = [*FLAGS.get(command, ()), *COMMON]
     by_word = {
         word: {"name": words[-1].lstrip("-"), **settings}
@@ -141,36 +141,40 @@ def _arguments(command: str, typed: list[str], current: str) -> Iterator[Offer]:
         for word in words
         if word.startswith("-")
     }
-    places = [(words[0], settings) for words, settings in flags if not words[0].startswith("-")]
-    if typed and _takes_value(by_word.get(typed[-1])):
-        yield from _values(by_word[typed[-1]]["name"], by_word[typed[-1]], current, typed)
+    positionals = [(words[0], settings) for words, settings in flags if not words[0].startswith("-")]
+    if previous and _takes_value(by_word.get(previous[-1])):
+        yield from _suggest_values(by_word[previous[-1]]["name"], by_word[previous[-1]], current, previous)
     elif current.startswith("-"):
         for words, settings in flags:
             # Further long names of a flag are aliases, which are accepted but not offered.
             yield from islice(((word, settings["help"]) for word in words if word.startswith("--")), 1)
     else:
-        given = [
+        positional_values = [
             word
-            for before, word in zip(["", *typed], typed, strict=False)
+            for before, word in zip(["", *previous], previous, strict=False)
             if not word.startswith("-") and not _takes_value(by_word.get(before))
         ]
-        place = places[min(len(given), len(places) - 1)] if places else None
-        if place and (len(given) < len(places) or place[1].get("nargs") in ("*", "+")):
-            yield from _values(*place, current, typed)
+        positional = positionals[min(len(positional_values), len(positionals) - 1)] if positionals else None
+        if positional and (
+            len(positional_values) < len(positionals) or positional[1].get("nargs") in ("*", "+")
+        ):
+            yield from _suggest_values(*positional, current, previous)
 
 
 def _takes_value(settings: Mapping[str, Any] | None) -> bool:
     return settings is not None and settings.get("action") in (None, "append")
 
 
-def _values(name: str, settings: Mapping[str, Any], current: str, typed: Iterable[str]) -> Iterator[Offer]:
+def _suggest_values(
+    name: str, settings: Mapping[str, Any], current: str, previous: Iterable[str]
+) -> Iterator[Suggestion]:
     """Yield the values of an argument by its name."""
     if choices := settings.get("choices"):
-        yield from ((str(one), "") for one in choices)
+        yield from ((str(choice), "") for choice in choices)
     elif name in ("folder", "more", "data", "event"):
         yield (FILES if name in ("data", "event") else FOLDERS), ""
     elif name in ("context", "context_name"):
-        yield from _contexts()
+        yield from _suggest_contexts()
     elif name in (
         "name",
         "names",
@@ -183,10 +187,10 @@ def _values(name: str, settings: Mapping[str, Any], current: str, typed: Iterabl
         "step",
         "from",
     ):
-        yield from _known(name, current, typed)
+        yield from _suggest_from_server(name, current, previous)
 
 
-def _contexts() -> Iterator[Offer]:
+def _suggest_contexts() -> Iterator[Suggestion]:
     from kn_lambda.local_platforms import LOCAL
     from kn_lambda.settings import config_file, read_config
 
@@ -194,36 +198,37 @@ def _contexts() -> Iterator[Offer]:
     yield from ((name, "") for name in read_config(config_file(os.environ)).get("contexts", {}))
 
 
-def _known(name: str, current: str, typed: Iterable[str]) -> Iterator[Offer]:
-    """Yield what the service has of a kind."""
-    from kn_lambda.client import Service, path_of
+def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> Iterator[Suggestion]:
+    """Yield the control plane's objects of one kind."""
+    from kn_lambda.client import Service, build_path
     from kn_lambda.function_names import name_of
     from kn_lambda.restoration import all_functions
-    from kn_lambda.run_texts import RUN_CHARACTERS, why
-    from kn_lambda.settings import find
+    from kn_lambda.run_texts import RUN_CHARACTERS, status_message
+    from kn_lambda.settings import resolve_settings
 
-    words = list(typed)
-    given = {
+    words = list(previous)
+    overrides = {
         flag: words[words.index(f"--{flag}") + 1] for flag in ("context", "server") if f"--{flag}" in words
     }
-    with Service(find(given, os.environ, Path.cwd())) as service:
+    with Service(resolve_settings(overrides, os.environ, Path.cwd())) as service:
         if name == "letter":
             letters = service.get("/api/dlq/letters", count=100)["letters"]
-            yield from ((one["id"][:12], f"{one['subject']}: {one['cause']}") for one in letters)
+            yield from ((item["id"][:12], f"{item['subject']}: {item['cause']}") for item in letters)
         elif name == "run":
             runs = service.get("/runs", limit=100)["runs"]
-            yield from ((one["id"][:RUN_CHARACTERS], shown(why(one))) for one in runs)
+            yield from ((item["id"][:RUN_CHARACTERS], sanitize(status_message(item))) for item in runs)
         elif name in ("step", "from"):
-            run = service.get(path_of("runs", next(filter(_RUN.fullmatch, words), "-")))
+            run = service.get(build_path("runs", next(filter(_RUN_ID.fullmatch, words), "-")))
             steps = run.get("waits_for" if name == "step" else "steps") or ()
-            yield from ((one["name"], one["state"]) for one in steps if one["name"])
+            yield from ((item["name"], item["state"]) for item in steps if item["name"])
         elif name == "pending_plan":
             plans = service.get("/plans")["plans"]
-            yield from ((one["plan_id"], name_of(one)) for one in plans)
+            yield from ((item["plan_id"], name_of(item)) for item in plans)
         else:
-            # Short names, unless a whole one is begun. Those of other third parties are whole.
-            own = "" if "/" in current else f"{service.settings.third_party}/"
+            # Suggest short names unless the word has a tenant. Other tenants' functions keep their full
+            # names.
+            tenant_prefix = "" if "/" in current else f"{service.settings.third_party}/"
             yield from (
-                (name_of(one).removeprefix(own), one["phase"])
-                for one in islice(all_functions(service), _MOST)
+                (name_of(item).removeprefix(tenant_prefix), item["phase"])
+                for item in islice(all_functions(service), _MAX_FUNCTIONS)
             )

@@ -1,4 +1,4 @@
-"""`context ls|use|set|rm` and `login`: configured automation services, and their tokens."""
+"""`context ls|use|set|rm` and `login`: manage control plane connections and their tokens."""
 
 import os
 import shlex
@@ -11,131 +11,143 @@ from kn_lambda import local_platforms, prompts
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL
-from kn_lambda.output import Output, shown, table
-from kn_lambda.settings import address, config_file, context_of, read_config, state_folder, write_config
+from kn_lambda.output import Output, sanitize, table
+from kn_lambda.settings import (
+    config_file,
+    normalize_url,
+    read_config,
+    resolve_context,
+    state_folder,
+    write_config,
+)
 
 
-def list_contexts(given: Namespace, output: Output) -> None:
+def list_contexts(args: Namespace, output: Output) -> None:
     """List all contexts, and mark the current one."""
-    config = _configured()
+    config = _load_config()
     contexts: dict[str, Any] = {LOCAL: {"server": "the local platform"}, **config["contexts"]}
-    current, _ = context_of({"context": given.context}, os.environ)
+    current, _ = resolve_context({"context": args.context}, os.environ)
     rows = [
-        ("*" if name == current else " ", name, one.get("server") or _place(one), one.get("third_party"))
-        for name, one in contexts.items()
+        (
+            "*" if name == current else " ",
+            name,
+            context.get("server") or _describe_cluster(context),
+            context.get("third_party"),
+        )
+        for name, context in contexts.items()
     ]
-    told = [
-        {"name": name, "current": name == current, **{key: one[key] for key in one if key != "token"}}
-        for name, one in contexts.items()
+    entries = [
+        {"name": name, "current": name == current, **{key: context[key] for key in context if key != "token"}}
+        for name, context in contexts.items()
     ]
-    output.result(told, table(("", "NAME", "SERVER", "TENANT"), rows), list(contexts))
+    output.result(entries, table(("", "NAME", "SERVER", "TENANT"), rows), list(contexts))
 
 
-def use(given: Namespace, output: Output) -> None:
+def use(args: Namespace, output: Output) -> None:
     """Select a context."""
-    config = _configured()
-    if given.context_name not in (LOCAL, *config["contexts"]):
-        raise CommandError(f"context {given.context_name!r} not found", Exit.UNKNOWN, "context ls")
-    if given.plan:
-        print_dry_run(output, f"{given.context_name} would become the current context", given.context_name)
+    config = _load_config()
+    if args.context_name not in (LOCAL, *config["contexts"]):
+        raise CommandError(f"context {args.context_name!r} not found", Exit.UNKNOWN, "context ls")
+    if args.plan:
+        print_dry_run(output, f"{args.context_name} would become the current context", args.context_name)
         return
-    write_config(config_file(os.environ), {**config, "current": given.context_name})
-    output.say(f"switched to context {given.context_name}")
+    write_config(config_file(os.environ), {**config, "current": args.context_name})
+    output.info(f"switched to context {args.context_name}")
 
 
-def set_context(given: Namespace, output: Output) -> None:
+def set_context(args: Namespace, output: Output) -> None:
     """Add or change a context."""
-    if given.context_name == LOCAL:
-        _choose_local(given, output)
+    if args.context_name == LOCAL:
+        _trust_local_platform(args, output)
         return
-    config = _configured()
-    kube = {"context": given.kube_context, "namespace": given.namespace}
-    said = {
-        "server": address(given.server) if given.server else "",
+    config = _load_config()
+    kube = {"context": args.kube_context, "namespace": args.namespace}
+    updates = {
+        "server": normalize_url(args.server) if args.server else "",
         "kube": {key: value for key, value in kube.items() if value},
-        "third_party": given.third_party,
-        "token": _read_token() if given.token_stdin else "",
+        "third_party": args.third_party,
+        "token": _read_token() if args.token_stdin else "",
     }
-    known = config["contexts"].get(given.context_name, {})
-    context = {**known, **{key: value for key, value in said.items() if value}}
+    existing = config["contexts"].get(args.context_name, {})
+    context = {**existing, **{key: value for key, value in updates.items() if value}}
     if not context.get("server") and not context.get("kube"):
         raise CommandError(
             "the control plane's address is required: use --server URL, or --kube-context and --namespace",
             Exit.MISUSED,
         )
-    if given.plan:
-        action = "updated" if known else "created"
-        message = f"context {given.context_name} would be {action} in {config_file(os.environ)}"
-        print_dry_run(output, message, given.context_name)
+    if args.plan:
+        action = "updated" if existing else "created"
+        message = f"context {args.context_name} would be {action} in {config_file(os.environ)}"
+        print_dry_run(output, message, args.context_name)
         return
-    contexts = {**config["contexts"], given.context_name: context}
-    current = config.get("current") or given.context_name
+    contexts = {**config["contexts"], args.context_name: context}
+    current = config.get("current") or args.context_name
     write_config(config_file(os.environ), {**config, "contexts": contexts, "current": current})
-    output.say(f"saved context {given.context_name} in {config_file(os.environ)}")
-    if current == given.context_name != config.get("current"):
-        output.say(
+    output.info(f"saved context {args.context_name} in {config_file(os.environ)}")
+    if current == args.context_name != config.get("current"):
+        output.info(
             "it is now the current context; to switch to the local platform: kn-lambda context use local"
         )
-    elif current != given.context_name:
-        output.say(f"the current context is still {shown(str(current))}")
-        output.say(f"  next: kn-lambda context use {shlex.quote(given.context_name)}")
+    elif current != args.context_name:
+        output.info(f"the current context is still {sanitize(str(current))}")
+        output.info(f"  next: kn-lambda context use {shlex.quote(args.context_name)}")
 
 
-def _choose_local(given: Namespace, output: Output) -> None:
-    """Have a platform on this machine that somebody else started count as the user's own."""
-    others = (given.kube_context, given.namespace, given.third_party, given.token_stdin)
-    if not given.server or any(others):
+def _trust_local_platform(args: Namespace, output: Output) -> None:
+    """Trust a platform that another user started on this machine."""
+    other_options = (args.kube_context, args.namespace, args.third_party, args.token_stdin)
+    if not args.server or any(other_options):
         raise CommandError(
             f"the context name {LOCAL} is reserved for the local platform; choose another name", Exit.MISUSED
         )
-    local_platforms.choose(given.server, Path.cwd(), state_folder(os.environ), dry_run=given.plan)
-    if given.plan:
-        print_dry_run(output, f"the local platform at {given.server} would be trusted", LOCAL)
+    local_platforms.trust(args.server, Path.cwd(), state_folder(os.environ), dry_run=args.plan)
+    if args.plan:
+        print_dry_run(output, f"the local platform at {args.server} would be trusted", LOCAL)
         return
-    output.say(f"the local platform at {given.server} is now trusted")
+    output.info(f"the local platform at {args.server} is now trusted")
 
 
-def remove(given: Namespace, output: Output) -> None:
+def remove(args: Namespace, output: Output) -> None:
     """Delete a context."""
-    config = _configured()
-    if config["contexts"].pop(given.context_name, None) is None:
-        raise CommandError(f"context {given.context_name!r} not found", Exit.UNKNOWN, "context ls")
-    if given.plan:
-        print_dry_run(output, f"context {given.context_name} would be deleted", given.context_name)
+    config = _load_config()
+    if config["contexts"].pop(args.context_name, None) is None:
+        raise CommandError(f"context {args.context_name!r} not found", Exit.UNKNOWN, "context ls")
+    if args.plan:
+        print_dry_run(output, f"context {args.context_name} would be deleted", args.context_name)
         return
-    if config.get("current") == given.context_name:
+    if config.get("current") == args.context_name:
         del config["current"]
     write_config(config_file(os.environ), config)
-    output.say(f"deleted context {given.context_name}")
+    output.info(f"deleted context {args.context_name}")
 
 
-def _configured() -> dict[str, Any]:
-    """Return the contexts, and which one is the current one."""
+def _load_config() -> dict[str, Any]:
+    """Return the contexts and the name of the current one."""
     return {"contexts": {}, **read_config(config_file(os.environ))}
 
 
 def _read_token() -> str:
     """Read the token from standard input, without echo on a terminal."""
     try:
-        return textfiles.decode(prompts.hidden("token"), "standard input").partition("\n")[0].strip()
+        return textfiles.decode(prompts.read_secret("token"), "standard input").partition("\n")[0].strip()
     except textfiles.UnreadableText as error:
         raise CommandError(str(error), Exit.MISUSED) from error
 
 
-def _place(context: dict[str, Any]) -> str:
+def _describe_cluster(context: dict[str, Any]) -> str:
     kube = context.get("kube", {})
     return f"{kube.get('namespace', '')} in {kube.get('context', 'kubeconfig')}"
 
 
-def login(given: Namespace, output: Output) -> None:
+def login(args: Namespace, output: Output) -> None:
     """Store a token for the current context."""
-    config = _configured()
-    name, _ = context_of({"context": given.context}, os.environ)
+    config = _load_config()
+    name, _ = resolve_context({"context": args.context}, os.environ)
     if name not in config["contexts"]:
         raise CommandError("the local platform does not require a login", Exit.MISUSED, "context ls")
     config["contexts"][name]["token"] = _read_token()
-    if given.plan:
+    if args.plan:
         print_dry_run(output, f"the token would be saved for context {name}", name)
         return
     write_config(config_file(os.environ), config)
-    output.say(f"saved the token for context {name}")
+    output.info(f"saved the token for context {name}")

@@ -1,4 +1,4 @@
-"""`dead ls|show|replay|purge`: undeliverable events."""
+"""`dlq ls|show|replay|purge`: manage the dead-letter queue."""
 
 import json
 import time
@@ -6,180 +6,183 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kn_lambda.client import Service, path_of, service_of
+from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.output import Output, pairs, shown, table
-from kn_lambda.prompts import can_ask, confirmed
-from kn_lambda.run_texts import RUN_CHARACTERS, why
+from kn_lambda.output import Output, format_pairs, sanitize, table
+from kn_lambda.prompts import can_prompt, confirm
+from kn_lambda.run_texts import RUN_CHARACTERS, status_message
 
 _PATH: Final = "/api/dlq"
-_MOST: Final = 100
-"""Letters that are listed or replayed at one time."""
-_MOST_PURGED: Final = 1000
+_MAX_BATCH: Final = 100
+"""Maximum number of dead letters to list or replay at once."""
+_MAX_PURGE_BATCH: Final = 1000
 
 
-def list_letters(given: Namespace, output: Output) -> None:
+def list_dead_letters(args: Namespace, output: Output) -> None:
     """List dead letters, oldest first."""
-    with service_of(given) as service:
-        found = service.get(f"{_PATH}/letters", count=_MOST, **_chosen(given))
-        runs = _print(service, found["letters"], output)
-    if not found["letters"]:
-        output.say("no dead letters found")
-    elif found["total"] > len(found["letters"]):
-        output.say(f"showing {len(found['letters'])} of {found['total']} dead letters")
+    with connect_service(args) as service:
+        page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(args))
+        runs = _print_dead_letters(service, page["letters"], output)
+    if not page["letters"]:
+        output.info("no dead letters found")
+    elif page["total"] > len(page["letters"]):
+        output.info(f"showing {len(page['letters'])} of {page['total']} dead letters")
     if runs:
-        output.say(f"  next: kn-lambda runs show {runs[-1]}")
-    output.say(
+        output.info(f"  next: kn-lambda runs show {runs[-1]}")
+    output.info(
         "  to list all failed invocations, including synchronous ones: kn-lambda runs ls --state failed"
     )
 
 
-def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
-    """Print letters, each with its failed call if that is among the latest; return these runs."""
+def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
+    """Print dead letters with their failed invocations, if recent. Return those run IDs."""
     from automation.dead_letters import views
 
-    known = {one["id"]: one for one in service.latest_runs()} if any(map(views.run_of, letters)) else {}
-    runs = [known.get(views.run_of(one)) for one in letters]
+    runs_by_id = {run["id"]: run for run in service.latest_runs()} if any(map(views.run_of, letters)) else {}
+    runs = [runs_by_id.get(views.run_of(letter)) for letter in letters]
     rows = [
         (
-            one["id"][:12],
-            views.function_of(one),
-            views.title_of(one),
+            letter["id"][:12],
+            views.function_of(letter),
+            views.title_of(letter),
             run and run["id"][:RUN_CHARACTERS],
-            output.age(one["kept_at"]),
-            one["replays"],
-            one["cause"],
-            why(run) if run else views.WORDS.get(one["cause"], "").lower(),
+            output.age(letter["kept_at"]),
+            letter["replays"],
+            letter["cause"],
+            status_message(run) if run else views.WORDS.get(letter["cause"], "").lower(),
         )
-        for one, run in zip(letters, runs, strict=True)
+        for letter, run in zip(letters, runs, strict=True)
     ]
     text = table(("ID", "FUNCTION", "EVENT", "RUN", "AGE", "REPLAYS", "CAUSE", "MESSAGE"), rows)
-    output.result(list(map(_released, letters)), text, [one["id"] for one in letters])
+    output.result(list(map(_for_json_output, letters)), text, [letter["id"] for letter in letters])
     return [run["id"][:RUN_CHARACTERS] for run in runs if run]
 
 
-def _released(letter: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a letter as programs get it: `call` is there for people's words."""
+def _for_json_output(letter: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a dead letter without `call`, which is only used for display."""
     return {name: value for name, value in letter.items() if name != "call"}
 
 
-def show(given: Namespace, output: Output) -> None:
-    """Print a dead letter: what it is, why it was given up, its data, and its failed call."""
+def show(args: Namespace, output: Output) -> None:
+    """Print a dead letter: its event, cause, data and failed invocation."""
     from automation.dead_letters import views
 
-    with service_of(given) as service:
-        found = service.get(path_of("api", "dlq", "letters", _whole(service, given)), **_place(given))
-        run = views.run_of(found)[:RUN_CHARACTERS]
-        has_run = run and service.find(path_of("runs", run))
-    data, poison = views.data_of(found), " --poison" if given.poison else ""
-    told = {
-        "function": views.function_of(found),
-        "event": ", ".join(dict.fromkeys((views.kind_of(found), views.title_of(found)))),
-        "dead-lettered": output.when(found["kept_at"]),
-        "replays": found["replays"] or None,
-        "cause": f"{views.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
-        "response": views.error_of(found) or found["error_data"],
+    with connect_service(args) as service:
+        letter = service.get(
+            build_path("api", "dlq", "letters", _resolve_id(service, args)), **_queue_parameter(args)
+        )
+        run = views.run_of(letter)[:RUN_CHARACTERS]
+        has_run = run and service.find(build_path("runs", run))
+    data, poison = views.data_of(letter), " --poison" if args.poison else ""
+    details = {
+        "function": views.function_of(letter),
+        "event": ", ".join(dict.fromkeys((views.kind_of(letter), views.title_of(letter)))),
+        "dead-lettered": output.format_time(letter["kept_at"]),
+        "replays": letter["replays"] or None,
+        "cause": f"{views.WORDS.get(letter['cause'], '').lower()} ({letter['cause']})",
+        "response": views.error_of(letter) or letter["error_data"],
         "data": None if data is None else json.dumps(data, ensure_ascii=False),
         "run": run if has_run else None,
     }
-    output.result(_released(found), pairs(told), [found["id"]])
-    if found.get("data_withheld"):
-        output.say("  viewing the data and the error text requires the `data` permission")
+    output.result(_for_json_output(letter), format_pairs(details), [letter["id"]])
+    if letter.get("data_withheld"):
+        output.info("  viewing the data and the error text requires the `data` permission")
     if has_run:
-        output.say(f"  next: kn-lambda runs show {run}")
-    output.say(f"  to replay it: kn-lambda dlq replay {found['id'][:12]}{poison}")
+        output.info(f"  next: kn-lambda runs show {run}")
+    output.info(f"  to replay it: kn-lambda dlq replay {letter['id'][:12]}{poison}")
 
 
-def replay(given: Namespace, output: Output) -> None:
-    """Replay a dead letter, all of them, or those of a cause; a terminal is asked before that."""
-    _require_one_choice(given)
-    with service_of(given) as service:
-        letter = _whole(service, given) if given.letter else ""
-        chosen = _chosen(given, letter)
-        if given.plan:
-            _plan(service, chosen, "replayed", _MOST, output)
+def replay(args: Namespace, output: Output) -> None:
+    """Replay one dead letter, all of them, or those with a cause. Asks first on a terminal."""
+    _require_one_choice(args)
+    with connect_service(args) as service:
+        letter_id = _resolve_id(service, args) if args.letter else ""
+        selection = _selection(args, letter_id)
+        if args.plan:
+            _print_dry_run(service, selection, "replayed", _MAX_BATCH, output)
             return
-        if letter:
-            told = service.post(path_of("api", "dlq", "letters", letter, "replay"), _place(given))
+        if letter_id:
+            result = service.post(
+                build_path("api", "dlq", "letters", letter_id, "replay"), _queue_parameter(args)
+            )
         else:
-            # Scripts have always sent all of them.
-            if not (given.yes or can_ask(given, output)):
-                output.say(
+            # For backward compatibility, scripts replay all dead letters without confirmation.
+            if not (args.yes or can_prompt(args, output)):
+                output.info(
                     "there is no terminal to ask for confirmation, so all matching dead letters are replayed"
                 )
-                given.yes = True
-            agreed = _agreed(service, chosen, "replay {}", _MOST, given, output)
-            told = service.post(f"{_PATH}/replay", agreed)
-    failed = [f"{one['id'][:12]}: {one['error']}" for one in told["failures"]]
-    output.result(told, "\n".join([f"{told['replayed']} replayed", *map(shown, failed)]))
-    if told["stopped"]:
-        output.say(f"the replay stopped early: {told['stopped']}")
+                args.yes = True
+            request = _confirm_selection(service, selection, "replay {}", _MAX_BATCH, args, output)
+            result = service.post(f"{_PATH}/replay", request)
+    failed = [f"{failure['id'][:12]}: {failure['error']}" for failure in result["failures"]]
+    output.result(result, "\n".join([f"{result['replayed']} replayed", *map(sanitize, failed)]))
+    if result["stopped"]:
+        output.info(f"the replay stopped early: {result['stopped']}")
 
 
-def purge(given: Namespace, output: Output) -> None:
+def purge(args: Namespace, output: Output) -> None:
     """Delete a dead letter, all of them, or those of a cause."""
-    _require_one_choice(given)
-    with service_of(given) as service:
-        letter = _whole(service, given) if given.letter else ""
-        chosen = _chosen(given, letter)
-        if letter:
-            service.get(path_of("api", "dlq", "letters", letter), **_place(given))
-        if given.plan:
-            _plan(service, chosen, "deleted", _MOST_PURGED, output)
+    _require_one_choice(args)
+    with connect_service(args) as service:
+        letter_id = _resolve_id(service, args) if args.letter else ""
+        selection = _selection(args, letter_id)
+        if letter_id:
+            service.get(build_path("api", "dlq", "letters", letter_id), **_queue_parameter(args))
+        if args.plan:
+            _print_dry_run(service, selection, "deleted", _MAX_PURGE_BATCH, output)
             return
-        agreed = _agreed(service, chosen, "delete {}", _MOST_PURGED, given, output)
-        told = service.post(f"{_PATH}/purge", {"confirm": True, **agreed})
-    output.result(told, f"{told['purged']} deleted")
+        request = _confirm_selection(service, selection, "delete {}", _MAX_PURGE_BATCH, args, output)
+        result = service.post(f"{_PATH}/purge", {"confirm": True, **request})
+    output.result(result, f"{result['purged']} deleted")
 
 
-def _plan(service: Service, chosen: Mapping[str, str], what: str, most: int, output: Output) -> None:
-    """List the letters that a command would take."""
-    found = service.get(f"{_PATH}/letters", count=most, **chosen)
-    _print(service, found["letters"], output)
-    output.say(f"{len(found['letters'])} of {found['total']} dead letters would be {what}")
+def _print_dry_run(
+    service: Service, selection: Mapping[str, str], action: str, limit: int, output: Output
+) -> None:
+    """List the dead letters that a command would affect."""
+    page = service.get(f"{_PATH}/letters", count=limit, **selection)
+    _print_dead_letters(service, page["letters"], output)
+    output.info(f"{len(page['letters'])} of {page['total']} dead letters would be {action}")
 
 
-def _agreed(
-    service: Service, chosen: Mapping[str, str], question: str, most: int, given: Namespace, output: Output
+def _confirm_selection(
+    service: Service, selection: Mapping[str, str], question: str, limit: int, args: Namespace, output: Output
 ) -> dict[str, Any]:
-    """Return the request for the chosen letters, once the user has agreed to their number."""
-    looked = time.monotonic()
-    total = service.get(f"{_PATH}/letters", count=1, **chosen)["total"]
-    count = min(total, most)
+    """Ask the user to confirm the number of selected dead letters, and return the request."""
+    counted_at = time.monotonic()
+    total = service.get(f"{_PATH}/letters", count=1, **selection)["total"]
+    count = min(total, limit)
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
-        of_cause = f" with cause {given.cause}" if given.cause else ""
-        confirmed(question.format(letters + of_cause), given, output)
-    # Letters that came after the question are not meant.
-    return {**chosen, "count": max(count, 1), "minAge": f"{int(time.monotonic() - looked)}s"}
+        cause_suffix = f" with cause {args.cause}" if args.cause else ""
+        confirm(question.format(letters + cause_suffix), args, output)
+    # Exclude dead letters that arrived after the prompt.
+    return {**selection, "count": max(count, 1), "minAge": f"{int(time.monotonic() - counted_at)}s"}
 
 
-def _place(given: Namespace) -> dict[str, str]:
-    return {"place": "poison"} if given.poison else {}
+def _queue_parameter(args: Namespace) -> dict[str, str]:
+    return {"place": "poison"} if args.poison else {}
 
 
-def _chosen(given: Namespace, letter: str = "") -> dict[str, str]:
-    wanted = f"letter={letter}" if letter else f"cause={given.cause}" if given.cause else ""
-    return {**_place(given), **({"filter": wanted} if wanted else {})}
+def _selection(args: Namespace, letter_id: str = "") -> dict[str, str]:
+    expression = f"letter={letter_id}" if letter_id else f"cause={args.cause}" if args.cause else ""
+    return {**_queue_parameter(args), **({"filter": expression} if expression else {})}
 
 
-def _require_one_choice(given: Namespace) -> None:
-    if given.letter and given.cause:
+def _require_one_choice(args: Namespace) -> None:
+    if args.letter and args.cause:
         raise CommandError("specify either a dead letter ID or --cause, not both", Exit.MISUSED, "dlq ls")
 
 
-def _whole(service: Service, given: Namespace) -> str:
-    """Return the full id for its first characters, as lists print them.
-
-    Raises CommandError if it is ambiguous.
-    """
-    beginning = given.letter
-    query = {"filter": f"letter={beginning}*", **_place(given)}
-    letters = service.get(f"{_PATH}/letters", count=_MOST, **query)["letters"]
-    found = sorted({str(one["id"]) for one in letters if one["id"].startswith(beginning)})
-    if len(found) > 1:
-        hint = "dlq ls --poison" if given.poison else "dlq ls"
+def _resolve_id(service: Service, args: Namespace) -> str:
+    """Return the full ID for an ID prefix. Raises CommandError if it is ambiguous."""
+    prefix = args.letter
+    query = {"filter": f"letter={prefix}*", **_queue_parameter(args)}
+    letters = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **query)["letters"]
+    matches = sorted({str(letter["id"]) for letter in letters if letter["id"].startswith(prefix)})
+    if len(matches) > 1:
+        hint = "dlq ls --poison" if args.poison else "dlq ls"
         raise CommandError(
-            f"ambiguous ID: {len(found)} dead letters start with {beginning}", Exit.MISUSED, hint
+            f"ambiguous ID: {len(matches)} dead letters start with {prefix}", Exit.MISUSED, hint
         )
-    return found[0] if found else beginning
+    return matches[0] if matches else prefix

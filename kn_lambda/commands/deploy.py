@@ -9,169 +9,178 @@ from pathlib import Path
 from typing import Any, Final
 
 from kn_lambda import function_names, git, rollout
-from kn_lambda.client import Service, function_path, service_of
+from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.missing_secrets import require_secrets
-from kn_lambda.commands.runs_check import suggest_check, tell_waiting
-from kn_lambda.commands.secret import secret_of
+from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
+from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_yaml import manifest_of, variables_of
+from kn_lambda.function_yaml import read_manifest, variables_of
 from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
-from kn_lambda.plans import change, told
+from kn_lambda.plans import print_reply, send_change
 
 AUTO: Final = "auto"
-"""Takes back what a flag has set."""
-_KIND: Final = "service.update"
+"""Flag value that restores the default."""
+_EVENT_TYPE: Final = "service.update"
 """This event keeps all options that are not given. `function.deploy` would reset them."""
 
 
-def deploy(given: Namespace, output: Output, shared: Service | None = None) -> int:
+def deploy(args: Namespace, output: Output, shared: Service | None = None) -> int:
     """Build and deploy a folder, and print the function's URL when it is ready.
 
-    Several folders use one `shared` client: it retries refused connections once the service has responded.
+    Several folders use one `shared` client, because a client retries refused connections only after the
+    control plane has responded once.
     """
-    deadline, began = rollout.deadline(given.timeout), time.monotonic()
-    with contextlib.nullcontext(shared) if shared else service_of(given) as service:
-        name, data, left_out = _with_code(given, service, output)
-        data |= git.commit_of(given)
-        with rollout.going_on(name):
-            answer = change(service, _KIND, data, given, name)
-        if answer["status"] in ("planned", "parked") or given.no_wait:
-            status = told(answer, output, [name], service)
-            suggest_check(answer, given, name, output)
+    deadline, began = rollout.deadline(args.timeout), time.monotonic()
+    with contextlib.nullcontext(shared) if shared else connect_service(args) as service:
+        name, data, excluded = _prepare_deployment(args, service, output)
+        data |= git.commit_of(args)
+        with rollout.explain_interrupt(name):
+            reply = send_change(service, _EVENT_TYPE, data, args, name)
+        if reply["status"] in ("planned", "parked") or args.no_wait:
+            status = print_reply(reply, output, [name], service)
+            suggest_check(reply, args, name, output)
             return status
-        output.say(f"{answer['message']} ({time.monotonic() - began:.1f} s)")
-        for note in answer.get("notes", ()):
-            output.say(f"  {note}")
-        builds = answer["status"] in ("started", "queued")
-        with rollout.going_on(name, answer["build_id"] if builds else ""):
-            if answer["status"] == "queued":
-                rollout.wait(service, name, None, deadline, output, answer["build_id"], turn=True)
-            if builds:
-                follow_build(service, answer["build_id"], deadline, output, verbose=given.verbose)
-            # A revision is not known by its build: one that is restored in its place may have the same.
-            is_new = "build_id" in answer and "revision" not in answer and answer["status"] != "skipped"
+        output.info(f"{reply['message']} ({time.monotonic() - began:.1f} s)")
+        for note in reply.get("notes", ()):
+            output.info(f"  {note}")
+        is_building = reply["status"] in ("started", "queued")
+        with rollout.explain_interrupt(name, reply["build_id"] if is_building else ""):
+            if reply["status"] == "queued":
+                rollout.wait(service, name, None, deadline, output, reply["build_id"], turn=True)
+            if is_building:
+                follow_build(service, reply["build_id"], deadline, output, verbose=args.verbose)
+            # A build ID does not identify a revision: a restored revision may have the same build.
+            is_new = "build_id" in reply and "revision" not in reply and reply["status"] != "skipped"
             try:
-                revision, build = answer.get("revision"), answer["build_id"] if is_new else ""
-                own = None if is_new else revision
-                found = rollout.wait(service, name, own, deadline, output, build, answer.get("trial_id", ""))
+                revision, build = reply.get("revision"), reply["build_id"] if is_new else ""
+                expected_revision = None if is_new else revision
+                function = rollout.wait(
+                    service, name, expected_revision, deadline, output, build, reply.get("trial_id", "")
+                )
             except CommandError as error:
-                error.message += remedy_for_missing(error.message, left_out)
+                error.message += remedy_for_missing(error.message, excluded)
                 raise
-        if given.tries and is_new and (found.get("trial") or {}).get("revision") != found["revision"]:
-            output.say(
+        if args.tries and is_new and (function.get("trial") or {}).get("revision") != function["revision"]:
+            output.info(
                 "replay test skipped: there is no earlier revision, or no change that could affect a response"
             )
-        url = found.get("url") or answer.get("url") or ""
-        tell_ready(service, name, found, Path(given.folder), began, output)
-    known = {key: found[key] for key in ("public_url", "phase", "revision", "rollout") if key in found}
-    output.result({"name": name, "url": url, **known}, found.get("public_url", url), [name])
+        url = function.get("url") or reply.get("url") or ""
+        print_ready(service, name, function, Path(args.folder), began, output)
+    details = {
+        key: function[key] for key in ("public_url", "phase", "revision", "rollout") if key in function
+    }
+    output.result({"name": name, "url": url, **details}, function.get("public_url", url), [name])
     return Exit.DONE
 
 
-def tell_ready(
-    service: Service, name: str, found: dict[str, Any], folder: Path, began: float, output: Output
+def print_ready(
+    service: Service, name: str, function: dict[str, Any], folder: Path, began: float, output: Output
 ) -> None:
-    """Say that a folder's function is ready, how to call it, and which runs wait on its earlier revisions."""
+    """Report that a function is ready, how to invoke it, and which runs wait on old revisions."""
     sample = shlex.quote(f"@{event}") if (event := folder / "event.json").is_file() else "'{}'"
-    rollout.report(name, found, output, time.monotonic() - began, sample)
-    if found["revision"] > 1:
-        tell_waiting(service, name, found["revision"], output)
+    rollout.report(name, function, output, time.monotonic() - began, sample)
+    if function["revision"] > 1:
+        print_waiting_runs(service, name, function["revision"], output)
 
 
-def specification(given: Namespace, service: Service, output: Output) -> tuple[str, dict[str, Any]]:
+def build_event_data(args: Namespace, service: Service, output: Output) -> tuple[str, dict[str, Any]]:
     """Return the function's name and the event's data without its code, from function.yaml and flags."""
-    folder = Path(given.folder)
-    if not given.image and not folder.exists():
+    folder = Path(args.folder)
+    if not args.image and not folder.exists():
         raise CommandError(
             f"{folder} does not exist; specify a folder that contains code", Exit.MISUSED, "init hello"
         )
-    has_folder = not (given.image and given.folder == ".")
-    written = manifest_of(folder if folder.is_dir() else folder.parent) if has_folder else {}
-    metadata, spec = dict(written.get("metadata") or {}), dict(written.get("spec") or {})
-    said = given.name or function_names.in_metadata(metadata)
-    if not said:
-        said = function_names.of_folder(folder)
-        if said not in (folder.resolve().name, folder.resolve().stem):
-            output.say(f"using the function name {said}; to choose another, use --name NAME")
-    name = service.named(said)
-    own_secret = secret_of(name)
-    # The service keeps apart what function.yaml says and what flags set; earlier ones take the whole `spec`.
-    layers = {"flags": _merged({}, given, own_secret), "unset": _taken_back(given)}
+    has_folder = not (args.image and args.folder == ".")
+    manifest = read_manifest(folder if folder.is_dir() else folder.parent) if has_folder else {}
+    metadata, spec = dict(manifest.get("metadata") or {}), dict(manifest.get("spec") or {})
+    short_name = args.name or function_names.name_from_metadata(metadata)
+    if not short_name:
+        short_name = function_names.name_from_folder(folder)
+        if short_name not in (folder.resolve().name, folder.resolve().stem):
+            output.info(f"using the function name {short_name}; to choose another, use --name NAME")
+    name = service.qualify_name(short_name)
+    function_secret = function_secret_name(name)
+    # The control plane stores values from function.yaml and from flags separately. Older versions read only
+    # the merged `spec`.
+    layers = {"flags": _apply_flags({}, args, function_secret), "unset": _unset_paths(args)}
     if has_folder:
         layers["file"] = {key: value for key, value in spec.items() if key != "source"}
-    if "env" not in spec and (given.env or given.secret or given.unset):
-        spec["env"] = _present(service, name)
-    spec = _merged(spec, given, own_secret) | ({"try": True} if given.tries else {})
+    if "env" not in spec and (args.env or args.secret or args.unset):
+        spec["env"] = _current_variables(service, name)
+    spec = _apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers}
 
 
-def _present(service: Service, name: str) -> dict[str, Any]:
+def _current_variables(service: Service, name: str) -> dict[str, Any]:
     """Return a function's current variables, because flags change single ones."""
     configuration = service.find(function_path(name)).get("configuration", {})
     secrets = {
-        one["name"]: {"valueFrom": {"secretKeyRef": {"name": one["secret"], "key": one["key"]}}}
-        for one in configuration.get("secrets", ())
+        secret["name"]: {"valueFrom": {"secretKeyRef": {"name": secret["secret"], "key": secret["key"]}}}
+        for secret in configuration.get("secrets", ())
     }
     return {**configuration.get("env", {}), **secrets}
 
 
-def _taken_back(given: Namespace) -> list[str]:
-    """Return the settings that flags take back, by their places in `spec`."""
+def _unset_paths(args: Namespace) -> list[str]:
+    """Return the `spec` paths of the settings that flags reset."""
     flags = {
-        "scaling.minReplicas": given.min,
-        "scaling.maxReplicas": given.max,
-        "runtime.handler": given.handler,
+        "scaling.minReplicas": args.min,
+        "scaling.maxReplicas": args.max,
+        "runtime.handler": args.handler,
     }
-    return [*(f"env.{name}" for name in given.unset), *(name for name, said in flags.items() if said == AUTO)]
+    return [
+        *(f"env.{name}" for name in args.unset),
+        *(name for name, value in flags.items() if value == AUTO),
+    ]
 
 
-def _merged(spec: dict[str, Any], given: Namespace, own_secret: str) -> dict[str, Any]:
-    """Return the specification with the flags applied. `own_secret` has what `secret set` stores."""
-    variables = {**variables_of(spec.get("env")), **_pairs(given.env, "--env", "KEY=VALUE")}
-    secrets = [one if "=" in one else f"{one}={own_secret}/{one}" for one in given.secret]
-    for name, place in _pairs(secrets, "--secret", "KEY, or KEY=SECRET/ENTRY").items():
-        secret, _, key = place.partition("/")
+def _apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> dict[str, Any]:
+    """Return the spec with the flags applied. `function_secret` is where `secret set` writes."""
+    variables = {**variables_of(spec.get("env")), **_parse_pairs(args.env, "--env", "KEY=VALUE")}
+    secrets = [entry if "=" in entry else f"{entry}={function_secret}/{entry}" for entry in args.secret]
+    for name, reference in _parse_pairs(secrets, "--secret", "KEY, or KEY=SECRET/ENTRY").items():
+        secret, _, key = reference.partition("/")
         variables[name] = {"valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}
-    for name in given.unset:
+    for name in args.unset:
         variables.pop(name, None)
-    if variables or given.unset:
+    if variables or args.unset:
         spec["env"] = [
             {"name": name, **value} if isinstance(value, Mapping) else {"name": name, "value": value}
             for name, value in variables.items()
         ]
-    scaling = {"minReplicas": given.min, "maxReplicas": given.max}
-    if said := {name: value for name, value in scaling.items() if value not in (None, AUTO)}:
-        spec["scaling"] = {**(spec.get("scaling") or {}), **said}
-    if given.canary:
-        spec["canary"] = _percents(given.canary)
+    scaling = {"minReplicas": args.min, "maxReplicas": args.max}
+    if overrides := {name: value for name, value in scaling.items() if value not in (None, AUTO)}:
+        spec["scaling"] = {**(spec.get("scaling") or {}), **overrides}
+    if args.canary:
+        spec["canary"] = _parse_percentages(args.canary)
     runtime = dict(spec.get("runtime") or {})
-    if given.runtime:
-        named_runtime = given.runtime.removesuffix(".x")  # as AWS writes nodejs24.x
+    if args.runtime:
+        named_runtime = args.runtime.removesuffix(".x")  # AWS writes runtimes as nodejs24.x.
         language = named_runtime.rstrip("0123456789.")
         runtime |= {"language": language, "version": named_runtime[len(language) :]}
-    if given.handler and given.handler != AUTO:
-        runtime["handler"] = given.handler
+    if args.handler and args.handler != AUTO:
+        runtime["handler"] = args.handler
     return {
         **spec,
         **({"runtime": runtime} if runtime else {}),
-        **({"build": {"forceRebuild": True}} if given.force else {}),
+        **({"build": {"forceRebuild": True}} if args.force else {}),
     }
 
 
-def _pairs(given: Iterable[str], flag: str, form: str) -> dict[str, str]:
-    found = {}
-    for text in given:
+def _parse_pairs(values: Iterable[str], flag: str, form: str) -> dict[str, str]:
+    parsed = {}
+    for text in values:
         name, equals, value = text.partition("=")
         if not name or not equals:
             raise CommandError(f"invalid {flag} {text!r}: expected {form}", Exit.MISUSED)
-        found[name] = value
-    return found
+        parsed[name] = value
+    return parsed
 
 
-def _percents(text: str) -> list[int]:
+def _parse_percentages(text: str) -> list[int]:
     try:
         return [int(part) for part in text.split(",")]
     except ValueError:
@@ -180,43 +189,43 @@ def _percents(text: str) -> list[int]:
         ) from None
 
 
-def plan(given: Namespace, output: Output) -> int:
+def plan(args: Namespace, output: Output) -> int:
     """Show the changes of a deployment."""
-    vars(given).update(plan=True, plan_id="", id="", reason="")
-    with service_of(given) as service:
-        name, data, _ = _with_code(given, service, output)
-        answer = change(service, _KIND, data, given, name)
-    told(answer, output, [name])
-    suggest_check(answer, given, name, output)
-    changes = bool(answer["changes"] or answer.get("configuration"))
-    if not (changes and given.expect_no_changes):
+    vars(args).update(plan=True, plan_id="", id="", reason="")
+    with connect_service(args) as service:
+        name, data, _ = _prepare_deployment(args, service, output)
+        reply = send_change(service, _EVENT_TYPE, data, args, name)
+    print_reply(reply, output, [name])
+    suggest_check(reply, args, name, output)
+    has_changes = bool(reply["changes"] or reply.get("configuration"))
+    if not (has_changes and args.expect_no_changes):
         return Exit.DONE
-    if answer.get("upgrade_only"):
-        output.say("the function's code and settings are unchanged; these changes come from the platform")
+    if reply.get("upgrade_only"):
+        output.info("the function's code and settings are unchanged; these changes come from the platform")
         return Exit.DONE
     return Exit.CHANGES
 
 
-def _with_code(
-    given: Namespace, service: Service, output: Output
+def _prepare_deployment(
+    args: Namespace, service: Service, output: Output
 ) -> tuple[str, dict[str, Any], Sequence[str]]:
-    """Return the function's name, the event's data, and the names of the files that were left out."""
-    name, data = specification(given, service, output)
-    require_secrets(given, service, name, data["layers"], output)
-    if given.image:
-        data["spec"]["source"] = {"type": "image", "image": _image(given.image)}
+    """Upload the code. Return the function's name, the event data and the excluded files."""
+    name, data = build_event_data(args, service, output)
+    require_secrets(args, service, name, data["layers"], output)
+    if args.image:
+        data["spec"]["source"] = {"type": "image", "image": _parse_image(args.image)}
         return name, data, ()
     from kn_lambda.uploads import upload
 
-    code, left_out = upload(given, service, name, data["spec"], output)
+    code, excluded = upload(args, service, name, data["spec"], output)
     data["spec"] |= code
-    if "durable" in code:  # as the code says
+    if "durable" in code:  # Detected in the code.
         data["layers"]["file"] |= {"durable": code["durable"]}
-    return name, data, left_out
+    return name, data, excluded
 
 
-def _image(name: str) -> dict[str, str]:
+def _parse_image(name: str) -> dict[str, str]:
     repository, _, digest = name.partition("@")
-    place, colon, tag = repository.rpartition(":")
-    parts = {"repository": place, "tag": tag} if colon and "/" not in tag else {"repository": repository}
+    prefix, colon, tag = repository.rpartition(":")
+    parts = {"repository": prefix, "tag": tag} if colon and "/" not in tag else {"repository": repository}
     return {key: value for key, value in {**parts, "digest": digest}.items() if value}

@@ -1,30 +1,30 @@
-"""`diff`: differences between two revisions, or changes by others."""
+"""`diff`: compares two revisions, or detects drift."""
 
 import difflib
 import json
 from argparse import Namespace
 from typing import Any, Final
 
-from kn_lambda.client import Service, function_path, service_of
+from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.output import Output, shown
-from kn_lambda.running_code import archive_of
+from kn_lambda.output import Output, sanitize
+from kn_lambda.running_code import download_archive
 
 _CONFIGURATION: Final = "configuration"
 _COLOURS: Final = {"+": "green", "-": "red", "@": "dim"}
 
 
-def diff(given: Namespace, output: Output) -> None:
-    """Print the differences in code and configuration of two revisions, or changes by others."""
-    with service_of(given) as service:
-        name = service.named(given.name)
-        if given.drift:
-            _drift(service, name, output, dry_run=given.plan)
+def diff(args: Namespace, output: Output) -> None:
+    """Print the code and configuration differences of two revisions, or the drift."""
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
+        if args.drift:
+            _print_drift(service, name, output, dry_run=args.plan)
             return
-        found = service.get(function_path(name))["revisions"]
-        old, new = _two(given.revisions, found, name)
-        texts = [_text_of(service, name, one) for one in (old, new)]
-    titles = [f"revision {one['revision']}" for one in (old, new)]
+        revisions = service.get(function_path(name))["revisions"]
+        old, new = _select_revisions(args.revisions, revisions, name)
+        texts = [_load_revision_files(service, name, revision) for revision in (old, new)]
+    titles = [f"revision {revision['revision']}" for revision in (old, new)]
     lines = [
         line
         for path in sorted({*texts[0], *texts[1]}, key=lambda path: (path == _CONFIGURATION, path))
@@ -37,33 +37,35 @@ def diff(given: Namespace, output: Output) -> None:
         )
     ]
     output.result(
-        {"before": old, "after": new, "diff": lines}, "\n".join(_painted(line, output) for line in lines)
+        {"before": old, "after": new, "diff": lines}, "\n".join(_colorize(line, output) for line in lines)
     )
     if not lines:
-        output.say(f"{titles[0]} and {titles[1]} are identical")
+        output.info(f"{titles[0]} and {titles[1]} are identical")
 
 
-def _painted(line: str, output: Output) -> str:
+def _colorize(line: str, output: Output) -> str:
     colour = "bold" if line.startswith(("---", "+++")) else _COLOURS.get(line[:1])
-    return output.paint(colour, shown(line), output.out) if colour else shown(line)
+    return output.colorize(colour, sanitize(line), output.out) if colour else sanitize(line)
 
 
-def _two(wanted: list[int], found: list[dict[str, Any]], name: str) -> tuple[dict[str, Any], dict[str, Any]]:
+def _select_revisions(
+    requested: list[int], revisions: list[dict[str, Any]], name: str
+) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the selected revisions, older one first."""
-    known = {one["revision"]: one for one in found}
-    if not wanted and len(found) < 2:
+    by_number = {revision["revision"]: revision for revision in revisions}
+    if not requested and len(revisions) < 2:
         raise CommandError(f"{name} has fewer than two revisions to compare", Exit.UNKNOWN, f"history {name}")
-    numbers = wanted or [found[1]["revision"]]
-    numbers = numbers if len(numbers) > 1 else [*numbers, found[0]["revision"]]
-    if missing := [str(number) for number in numbers if number not in known]:
+    numbers = requested or [revisions[1]["revision"]]
+    numbers = numbers if len(numbers) > 1 else [*numbers, revisions[0]["revision"]]
+    if missing := [str(number) for number in numbers if number not in by_number]:
         raise CommandError(f"{name} has no revision {', '.join(missing)}", Exit.UNKNOWN, f"history {name}")
-    return known[numbers[0]], known[numbers[1]]
+    return by_number[numbers[0]], by_number[numbers[1]]
 
 
-def _text_of(service: Service, name: str, revision: dict[str, Any]) -> dict[str, list[str]]:
+def _load_revision_files(service: Service, name: str, revision: dict[str, Any]) -> dict[str, list[str]]:
     """Return text lines by path: the code, if it is still stored, and the configuration."""
-    code = archive_of(service, name, revision["revision"])
-    # Where the code is there, its image says nothing more.
+    code = download_archive(service, name, revision["revision"])
+    # The image adds no information if the code is available.
     keys = ("handler", "configuration", *(["image_uri"] if code is None else []))
     configuration = {key: revision[key] for key in keys}
     texts = {_CONFIGURATION: json.dumps(configuration, indent=1, ensure_ascii=False).splitlines()}
@@ -77,20 +79,21 @@ def _text_of(service: Service, name: str, revision: dict[str, Any]) -> dict[str,
     return texts
 
 
-def _drift(service: Service, name: str, output: Output, *, dry_run: bool) -> None:
+def _print_drift(service: Service, name: str, output: Output, *, dry_run: bool) -> None:
     # A new check also reverts the drift if the policy says so.
     function = service.get(function_path(name)) if dry_run else service.post(function_path(name, "drift"))
     if dry_run:
-        output.say("dry run: showing the result of the last drift check")
-    found = function["drift"]
-    if not found:
+        output.info("dry run: showing the result of the last drift check")
+    drift = function["drift"]
+    if not drift:
         output.result({"resources": []}, "")
-        output.say("no drift detected")
+        output.info("no drift detected")
         return
     lines = []
-    for one in found["resources"]:
-        lines.append(f"{one['change']} {one['kind']} {one['name']}")
+    for resource in drift["resources"]:
+        lines.append(f"{resource['change']} {resource['kind']} {resource['name']}")
         lines += [
-            f"    {each['path']}: {each['recorded']} → {each['found']}" for each in one.get("properties", ())
+            f"    {difference['path']}: {difference['recorded']} → {difference['found']}"
+            for difference in resource.get("properties", ())
         ]
-    output.result(found, "\n".join(map(shown, lines)))
+    output.result(drift, "\n".join(map(sanitize, lines)))

@@ -1,7 +1,7 @@
-"""`doctor`: checks each step of the connection to a function, and suggests remedies.
+"""`doctor`: checks each step of the connection to a function, and suggests fixes.
 
-To see whether events are taken, it has the service send the Broker one that starts nothing,
-`io.knative.lambda.trial`.
+To check that the Broker accepts events, the control plane sends it `io.knative.lambda.trial`, which has no
+subscribers.
 """
 
 import os
@@ -11,64 +11,71 @@ from collections.abc import Iterator
 from typing import Final
 
 from kn_lambda import conditions
-from kn_lambda.client import Service, service_of, settings_of
+from kn_lambda.client import Service, connect_service, settings_from_args
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
-from kn_lambda.hints import copyable
-from kn_lambda.output import Output, shown_lines
-from kn_lambda.proxies import Way
-from kn_lambda.responses import other_version
-from kn_lambda.restoration import all_functions, undelivered
-from kn_lambda.settings import config_file, warn_of_readers
+from kn_lambda.hints import make_copyable
+from kn_lambda.output import Output, sanitize_lines
+from kn_lambda.proxies import Endpoint
+from kn_lambda.responses import version_mismatch
+from kn_lambda.restoration import all_functions, broker_problem
+from kn_lambda.settings import config_file, permissions_warning
 
-Hop = tuple[str, bool | None, str, str]
-"""A check: subject, success, details and remedy. Without a success it is a note, which fails nothing."""
+CheckResult = tuple[str, bool | None, str, str]
+"""Subject, success, details and remedy. A success of None marks a note, which is not a failure."""
 
-_SIGNS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
+_STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 _LABELS: Final = {"service": "control plane", "rights": "permissions"}
 """Table labels of the checks whose name in JSON output is different."""
 _NEED_REBUILD: Final = ("RebuildNeeded", "WrapperOutdated")
 _ENVIRONMENT: Final = "platform"
-_LOOK: Final = "in the environment's project folder, run: kn-lambda env doctor"
-_OBJECTS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,serviceaccounts"
+_ENV_DOCTOR_HINT: Final = "in the environment's project folder, run: kn-lambda env doctor"
+_FUNCTION_KINDS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,serviceaccounts"
 """Kinds of a function's objects."""
 
 
-def doctor(given: Namespace, output: Output) -> int:
+def doctor(args: Namespace, output: Output) -> int:
     """Run the checks in order. Stop at an error that makes the others fail."""
-    hops: list[Hop] = []
-    for hop in _hops(given):
-        if hop[0] == _ENVIRONMENT and any(each[1] is False and each[0] != "function" for each in hops):
-            continue  # a check has named the cause
-        hops.append(hop)
-        name, well, found, remedy = hop
-        sign = output.paint(*_SIGNS[well], output.out)
+    results: list[CheckResult] = []
+    for result in _run_checks(args):
+        if result[0] == _ENVIRONMENT and any(
+            earlier[1] is False and earlier[0] != "function" for earlier in results
+        ):
+            continue  # An earlier check has reported the cause.
+        results.append(result)
+        name, ok, details, remedy = result
+        status_label = output.colorize(*_STATUS_LABELS[ok], output.out)
         if output.format == "table":
             output.line(
                 None,
-                f"{sign}  {_LABELS.get(name, name):<14} {shown_lines(found)}"
-                + ("" if well else f"\n      {copyable(remedy)}"),
+                f"{status_label}  {_LABELS.get(name, name):<14} {sanitize_lines(details)}"
+                + ("" if ok else f"\n      {make_copyable(remedy)}"),
             )
-    failed = [name for name, well, _, _ in hops if well is False]
+    failed = [name for name, ok, _, _ in results if ok is False]
     if output.format != "table":
-        told = [
-            {"hop": name, "ok": well is not False, "found": found, "remedy": remedy}
-            for name, well, found, remedy in hops
+        entries = [
+            {"hop": name, "ok": ok is not False, "found": details, "remedy": remedy}
+            for name, ok, details, remedy in results
         ]
-        output.result(told, "", failed)
+        output.result(entries, "", failed)
     return Exit.UNREACHED if failed else Exit.DONE
 
 
-def _hops(given: Namespace) -> Iterator[Hop]:
-    settings = settings_of(given)
+def _run_checks(args: Namespace) -> Iterator[CheckResult]:
+    settings = settings_from_args(args)
     origin = settings.origins.get("server") or settings.origins.get("kube") or "not set"
     cluster = " ".join(f"{name} {value}" for name, value in settings.kube.items())
-    where = settings.server or cluster or "no control plane is configured"
-    mend = "kn-lambda run, or: kn-lambda context set NAME --server URL --token-stdin"
-    yield "context", bool(settings.server or settings.kube), f"{settings.context}: {where} ({origin})", mend
+    target = settings.server or cluster or "no control plane is configured"
+    remedy = "kn-lambda run, or: kn-lambda context set NAME --server URL --token-stdin"
+    yield (
+        "context",
+        bool(settings.server or settings.kube),
+        f"{settings.context}: {target} ({origin})",
+        remedy,
+    )
     if not (settings.server or settings.kube):
         return
-    if warning := warn_of_readers(config_file(os.environ)):
+    if warning := permissions_warning(config_file(os.environ)):
         yield (
             "file",
             False,
@@ -76,51 +83,52 @@ def _hops(given: Namespace) -> Iterator[Hop]:
             "restrict the file's permissions; tokens must be protected like passwords",
         )
     try:
-        service = service_of(given)
+        service = connect_service(args)
     except CommandError as error:
         if settings.server:  # An invalid URL.
             raise
-        where = "".join(f" --{name} {value}" for name, value in settings.kube.items())
-        look = f"kubectl{where} get deployments,pods -l app.kubernetes.io/component=service"
-        yield "cluster", False, error.message, look
+        target = "".join(f" --{name} {value}" for name, value in settings.kube.items())
+        command = f"kubectl{target} get deployments,pods -l app.kubernetes.io/component=service"
+        yield "cluster", False, error.message, command
         return
     with service:
-        yield from _service(service)
+        yield from _check_control_plane(service)
 
 
-def _service(service: Service) -> Iterator[Hop]:
-    way = Way.to(service.url)
-    host, port = way.first
-    place = f"the proxy {host}:{port}" if way.proxy else f"{host}:{port}"
+def _check_control_plane(service: Service) -> Iterator[CheckResult]:
+    endpoint = Endpoint.for_url(service.url)
+    host, port = endpoint.first_hop
+    target = f"the proxy {host}:{port}" if endpoint.proxy else f"{host}:{port}"
     try:
         socket.create_connection((host, port), timeout=5).close()
     except OSError as error:
         yield (
             "network",
             False,
-            f"{place}: {error}",
+            f"{target}: {error}",
             "check that the platform is running and that the address is correct",
         )
         return
-    yield "network", True, f"{place} accepts connections", ""
+    yield "network", True, f"{target} accepts connections", ""
     try:
-        ready = service.ask("GET", "/ready", accept=(503,)).json()
+        ready = service.request("GET", "/ready", accept=(503,)).json()
         version = str(ready["version"] or "")
     except CommandError as error:
         remedy = "the server is not a Knative Lambda control plane, or its certificate is not trusted"
         yield "service", False, error.message, remedy
         return
-    yield "service", True, other_version(version) or f"version {version}", ""
+    yield "service", True, version_mismatch(version) or f"version {version}", ""
     for name, state in ready.get("dependencies", {}).items():
         yield name, state == "ok", state, "check the control plane's logs"
-    yield from _token(service)
+    yield from _check_token(service)
 
 
-def _token(service: Service) -> Iterator[Hop]:
+def _check_token(service: Service) -> Iterator[CheckResult]:
     try:
-        who = service.get("/whoami")
+        identity = service.get("/whoami")
     except CommandError as error:
-        is_set = service.settings.origins.get("token") == "environment"  # which wins over a stored one
+        # The variable overrides a stored token.
+        is_set = service.settings.origins.get("token") == "environment"
         yield (
             "token",
             False,
@@ -128,44 +136,44 @@ def _token(service: Service) -> Iterator[Hop]:
             "set KN_LAMBDA_TOKEN to a valid token" if is_set else "kn-lambda login",
         )
         return
-    rights = ", ".join(who["rights"])
-    yield "token", True, f"{who['name'] or 'unnamed token'}: permissions: {rights}", ""
-    if "read" in who["rights"]:
-        why = undelivered(service)
-        mend = f"{_LOOK}, then kn-lambda env restore"
-        yield "events", not why, why or "the Broker accepts events", mend
-        yield from _unknown(service, who.get("namespace", ""))
-        yield from _functions(service)
-    if missing := sorted({"read", "deploy"} - set(who["rights"])):
+    permissions = ", ".join(identity["rights"])
+    yield "token", True, f"{identity['name'] or 'unnamed token'}: permissions: {permissions}", ""
+    if "read" in identity["rights"]:
+        problem = broker_problem(service)
+        restore_hint = f"{_ENV_DOCTOR_HINT}, then kn-lambda env restore"
+        yield "events", not problem, problem or "the Broker accepts events", restore_hint
+        yield from _check_unknown_functions(service, identity.get("namespace", ""))
+        yield from _check_functions(service)
+    if missing := sorted({"read", "deploy"} - set(identity["rights"])):
         remedy = "ask an administrator for a token with these permissions (see API_TOKENS_FILE)"
         yield "rights", False, f"the token is missing permissions: {', '.join(missing)}", remedy
 
 
-def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
-    """Name the functions that run while the state does not know them. An older service cannot tell."""
-    for one in service.find("/unknown-functions").get("functions", ()):
-        labels = f"third-party-id={one['third_party_id']},parser-id={one['parser_id']}"
+def _check_unknown_functions(service: Service, namespace: str) -> Iterator[CheckResult]:
+    """Report running functions that are missing from the state. Older versions report none."""
+    for function in service.find("/unknown-functions").get("functions", ()):
+        labels = f"third-party-id={function['third_party_id']},parser-id={function['parser_id']}"
         yield (
             "function",
             False,
-            f"{name_of(one)} is running but is missing from the state",
+            f"{name_of(function)} is running but is missing from the state",
             "restore the state bucket; if there is no backup, delete the function's objects and deploy "
-            f"it again: kubectl -n {namespace} delete {_OBJECTS} -l {labels}",
+            f"it again: kubectl -n {namespace} delete {_FUNCTION_KINDS} -l {labels}",
         )
 
 
-def _functions(service: Service) -> Iterator[Hop]:
-    """Report the conditions that need a person. Only functions that need a security fix fail the check."""
+def _check_functions(service: Service) -> Iterator[CheckResult]:
+    """Report conditions that need attention. Only a missing security fix fails the check."""
     for function in all_functions(service):
-        for one in conditions.for_people(function.get("status", {}).get("conditions", ())):
-            well = False if one["reason"] in _NEED_REBUILD else None
-            yield "function", well, f"{name_of(function)}: {one['line']}", _next(one)
-    for one in conditions.of_environment(service):
-        if one["reason"] != "FunctionsUnknown":  # they are named one by one
-            yield _ENVIRONMENT, None, one["line"], _next(one)
+        for condition in conditions.needing_attention(function.get("status", {}).get("conditions", ())):
+            ok = False if condition["reason"] in _NEED_REBUILD else None
+            yield "function", ok, f"{name_of(function)}: {condition['line']}", _remedy(condition)
+    for condition in conditions.environment_conditions(service):
+        if condition["reason"] != "FunctionsUnknown":  # These functions are reported individually.
+            yield _ENVIRONMENT, None, condition["line"], _remedy(condition)
 
 
-def _next(condition: conditions.Json) -> str:
+def _remedy(condition: conditions.Json) -> str:
     """Return the remedy for a condition. The doctor never advises running itself again."""
-    command = next(iter(conditions.commands([condition])), "ls")
-    return _LOOK if command == "doctor" else f"kn-lambda {command}"
+    command = next(iter(conditions.remedy_commands([condition])), "ls")
+    return _ENV_DOCTOR_HINT if command == "doctor" else f"kn-lambda {command}"

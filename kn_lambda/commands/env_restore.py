@@ -1,4 +1,4 @@
-"""`env restore`: brings all functions back after a loss of their cluster, their namespace or their images."""
+"""`env restore`: restores all functions after the loss of a cluster, a namespace or images."""
 
 import time
 from argparse import Namespace
@@ -8,15 +8,15 @@ from typing import Any, Final
 
 from automation.functions.texts import secret_set_command
 from kn_lambda import restoration
-from kn_lambda.client import Service, service_of, settings_of
+from kn_lambda.client import Service, connect_service, settings_from_args
 from kn_lambda.commands import env
 from kn_lambda.commands.missing_secrets import find_missing
-from kn_lambda.errors import CommandError, Exit, NotReached
+from kn_lambda.errors import CommandError, Exit, UnreachableError
 from kn_lambda.function_names import name_of
-from kn_lambda.output import Output, shown, table
+from kn_lambda.output import Output, sanitize, table
 from kn_lambda.restoration import Plan
 
-_WORDS: Final = {
+_ACTION_LABELS: Final = {
     "heal": "can be restored immediately",
     "wait": "starting, building, or waiting for event delivery",
     "build": "to be rebuilt from the stored code",
@@ -24,21 +24,21 @@ _WORDS: Final = {
     "none": "already running",
 }
 _MINUTE: Final = 60
-_START_SECONDS: Final = 600.0
-"""How long the automation service's pods may take to start."""
-_PAUSE_SECONDS: Final = 5.0
+_STARTUP_TIMEOUT_SECONDS: Final = 600.0
+"""Time allowed for the control plane's pods to start."""
+_POLL_SECONDS: Final = 5.0
 
 
-def restore(given: Namespace, output: Output) -> int:
-    """Say what brings the functions back, and do it, what is quick first.
+def restore(args: Namespace, output: Output) -> int:
+    """Print the restore plan and run it, starting with the fastest restores.
 
-    Without an automation service, or a Broker that takes events, its environment comes first, if this is the
-    folder of its program.
+    If the control plane or the Broker is down and this is the environment's project folder, the environment
+    is restored first.
     """
     try:
-        return _functions(given, output)
-    except NotReached as error:
-        if _is_local(given):
+        return _restore_functions(args, output)
+    except UnreachableError as error:
+        if _is_local(args):
             raise CommandError(
                 f"{error.message}\nthe local platform has stopped; it restores its functions when you "
                 "start it again",
@@ -52,131 +52,136 @@ def restore(given: Namespace, output: Output) -> int:
                 error.status,
                 error.hint,
             ) from error
-        output.say(f"{error.message}\nthe environment must be restored first:")
-    if given.plan:
-        return env.engine("preview", "--refresh") or _plan_without_service(output)
-    status = env.engine("up", "--refresh", *(["--yes"] if given.yes else []))
+        output.info(f"{error.message}\nthe environment must be restored first:")
+    if args.plan:
+        return env.run_engine("preview", "--refresh") or _print_offline_plan(output)
+    status = env.run_engine("up", "--refresh", *(["--yes"] if args.yes else []))
     if status:
-        output.say(
+        output.info(
             "functions cannot be restored until the control plane is running; see: kn-lambda env doctor"
         )
-    return status or _when_it_runs(given, output)
+    return status or _restore_when_ready(args, output)
 
 
-def _is_local(given: Namespace) -> bool:
-    """Whether the service is that of a platform on this machine, which no stack here is about."""
-    return "api" in settings_of(given).cluster
+def _is_local(args: Namespace) -> bool:
+    """Whether the control plane is the local platform, which no stack in this folder describes."""
+    return "api" in settings_from_args(args).cluster
 
 
-def _plan_without_service(output: Output) -> int:
-    """Say what is known of the functions where nobody can ask the cluster, or the service."""
-    planned = env.lost_functions()
+def _print_offline_plan(output: Output) -> int:
+    """Print the restore plan without access to the cluster or the control plane."""
+    planned = env.load_offline_restore_plans()
     if planned is None:
-        output.say(
+        output.info(
             "cannot read the functions' state from here; the control plane will check it during the restore"
         )
         return Exit.UNREACHED
-    for one in planned:
-        one["missing_secrets"] = one["secrets"]
-    planned.sort(key=restoration.place_of)
-    output.result(planned, _summary(planned), [name_of(one) for one in planned])
+    for plan in planned:
+        plan["missing_secrets"] = plan["secrets"]
+    planned.sort(key=restoration.restore_order)
+    output.result(planned, _format_summary(planned), [name_of(plan) for plan in planned])
     return Exit.DONE
 
 
-def _when_it_runs(given: Namespace, output: Output) -> int:
-    """Restore the functions as soon as the automation service answers, and events are taken."""
-    output.say("waiting for the environment …")
-    deadline, told = time.monotonic() + _START_SECONDS, ""
+def _restore_when_ready(args: Namespace, output: Output) -> int:
+    """Restore the functions once the control plane responds and the Broker accepts events."""
+    output.info("waiting for the environment …")
+    deadline, last_message = time.monotonic() + _STARTUP_TIMEOUT_SECONDS, ""
     while True:
         try:
-            return _functions(given, output)
-        except NotReached as error:
+            return _restore_functions(args, output)
+        except UnreachableError as error:
             if time.monotonic() > deadline:
                 raise
-            if error.message != told:
-                output.say(f"  {error.message}")
-                told = error.message
-            time.sleep(_PAUSE_SECONDS)
+            if error.message != last_message:
+                output.info(f"  {error.message}")
+                last_message = error.message
+            time.sleep(_POLL_SECONDS)
 
 
-def _functions(given: Namespace, output: Output) -> int:
+def _restore_functions(args: Namespace, output: Output) -> int:
     began = time.monotonic()
-    with service_of(given) as service:
-        if why := restoration.undelivered(service):
-            if env.has_program() and not given.plan and not _is_local(given):
-                raise NotReached(why)
-            output.say(f"{why}\n  see: kn-lambda env doctor, in the environment's project folder")
-        planned = restoration.plans(service, output.say)
-        _add_secrets(given, service, planned, output)
-        if given.plan:
-            output.result(planned, _summary(planned), [name_of(one) for one in planned])
+    with connect_service(args) as service:
+        if problem := restoration.broker_problem(service):
+            if env.has_program() and not args.plan and not _is_local(args):
+                raise UnreachableError(problem)
+            output.info(f"{problem}\n  see: kn-lambda env doctor, in the environment's project folder")
+        planned = restoration.load_plans(service, output.info)
+        _add_missing_secrets(args, service, planned, output)
+        if args.plan:
+            output.result(planned, _format_summary(planned), [name_of(plan) for plan in planned])
             return Exit.DONE
-        output.say(_summary(planned))
-        left = [one for one in planned if one["action"] == "impossible"]
-        left += _carry_out(service, planned, output)
-    rows = [(name_of(one), one["why"]) for one in left]
-    output.result(left, table(("NOT RESTORED", "REASON"), rows), [name_of(one) for one in left])
-    if not left:
-        output.say(f"all functions are running ({time.monotonic() - began:.1f} s)")
-    return Exit.FAILED if left else Exit.DONE
+        output.info(_format_summary(planned))
+        unrestored = [plan for plan in planned if plan["action"] == "impossible"]
+        unrestored += _run_plans(service, planned, output)
+    rows = [(name_of(plan), plan["why"]) for plan in unrestored]
+    output.result(unrestored, table(("NOT RESTORED", "REASON"), rows), [name_of(plan) for plan in unrestored])
+    if not unrestored:
+        output.info(f"all functions are running ({time.monotonic() - began:.1f} s)")
+    return Exit.FAILED if unrestored else Exit.DONE
 
 
-def _carry_out(service: Service, planned: list[Plan], output: Output) -> list[Plan]:
-    """Restore what can be restored; return what is not back in the end."""
-    todo = [one for one in planned if one["action"] in ("heal", "wait", "build")]
-    began, left = time.monotonic(), []
+def _run_plans(service: Service, planned: list[Plan], output: Output) -> list[Plan]:
+    """Run the restore plans, and return those of functions that were not restored."""
+    pending = [plan for plan in planned if plan["action"] in ("heal", "wait", "build")]
+    began, unrestored = time.monotonic(), []
     try:
-        for number, one in enumerate(restoration.carry_out(service, todo), 1):
-            runs = one["action"] == "none"
-            left += [] if runs else [one]
-            told = f"{'is running' if runs else 'was not restored'} ({time.monotonic() - began:.1f} s)"
-            output.say(f"  {number} of {len(todo)}  {shown(name_of(one))} {told}")
+        for number, plan in enumerate(restoration.run_plans(service, pending), 1):
+            is_running = plan["action"] == "none"
+            unrestored += [] if is_running else [plan]
+            status = (
+                f"{'is running' if is_running else 'was not restored'} ({time.monotonic() - began:.1f} s)"
+            )
+            output.info(f"  {number} of {len(pending)}  {sanitize(name_of(plan))} {status}")
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
             "the restores that have already started continue\n  to restore the rest: kn-lambda env restore"
         ) from None
-    return left
+    return unrestored
 
 
-def _add_secrets(given: Namespace, service: Service, planned: list[Plan], output: Output) -> None:
-    """Name the Secrets that functions wait for: people made them, and only people's accounts may look."""
-    waiting = [one for one in planned if one["action"] != "none"]
-    needed = {(each["secret"], each["key"]) for one in waiting for each in one["secrets"]}
+def _add_missing_secrets(args: Namespace, service: Service, planned: list[Plan], output: Output) -> None:
+    """Add the missing Secrets to the plans. Only the user's account can read Secrets."""
+    waiting = [plan for plan in planned if plan["action"] != "none"]
+    needed = {(reference["secret"], reference["key"]) for plan in waiting for reference in plan["secrets"]}
     if not needed:
         return
     try:
-        missing = find_missing(given, service, needed)
+        missing = find_missing(args, service, needed)
     except CommandError as error:
         names = ", ".join(sorted({name for name, _ in needed}))
-        output.say(f"could not verify that these Secrets exist: {names}\n  {error.message}")
+        output.info(f"could not verify that these Secrets exist: {names}\n  {error.message}")
         return
-    for one in waiting:
-        one["missing_secrets"] = [each for each in one["secrets"] if (each["secret"], each["key"]) in missing]
+    for plan in waiting:
+        plan["missing_secrets"] = [
+            reference for reference in plan["secrets"] if (reference["secret"], reference["key"]) in missing
+        ]
 
 
-def _summary(planned: list[Plan]) -> str:
-    """Return the plan in people's words."""
+def _format_summary(planned: list[Plan]) -> str:
     if not planned:
         return "no functions found"
-    counts = Counter(one["action"] for one in planned)
+    counts = Counter(plan["action"] for plan in planned)
     lines = [f"{len(planned)} function{'s' if len(planned) > 1 else ''}"]
-    for action in ("none", *restoration.ORDER[:-1]):
+    for action in ("none", *restoration.ACTION_ORDER[:-1]):
         if counts[action]:
-            lines.append(f"  {counts[action]:>5}  {_WORDS[action]}{_more(planned, action)}")
+            lines.append(
+                f"  {counts[action]:>5}  {_ACTION_LABELS[action]}{_format_action_note(planned, action)}"
+            )
             lines += (
-                f"         {shown(text)}"
-                for one in planned
-                if one["action"] == action
-                for text in _details(one)
+                f"         {sanitize(text)}"
+                for plan in planned
+                if plan["action"] == action
+                for text in _details(plan)
             )
     return "\n".join(lines)
 
 
-def _more(planned: list[Plan], action: str) -> str:
-    """Return how long the builds took last time, and for how many functions the registry does not answer."""
-    concerned = [one for one in planned if one["action"] == action]
-    seconds = sum(one["build_seconds"] or 0 for one in concerned)
-    unknown = sum(one["has_image"] is None for one in concerned) if action == "heal" else 0
+def _format_action_note(planned: list[Plan], action: str) -> str:
+    """Describe the last build time, or the number of images that could not be checked."""
+    matching = [plan for plan in planned if plan["action"] == action]
+    seconds = sum(plan["build_seconds"] or 0 for plan in matching)
+    unknown = sum(plan["has_image"] is None for plan in matching) if action == "heal" else 0
     if unknown:
         return f"; could not check {unknown} images in the registry, so any that are missing will be rebuilt"
     if not seconds:
@@ -188,12 +193,12 @@ def _more(planned: list[Plan], action: str) -> str:
     )
 
 
-def _details(one: dict[str, Any]) -> Iterable[str]:
-    """Yield why a function needs more than its objects, and what only people can bring back."""
-    if one["action"] in ("build", "impossible"):
-        yield f"{name_of(one)}: {one['why']}"
-    for each in one.get("missing_secrets", ()):
-        name, key = each["secret"], each["key"]
-        command = secret_set_command(name_of(one), name, key)
+def _details(plan: dict[str, Any]) -> Iterable[str]:
+    """Yield why a function needs a rebuild or cannot be restored, and its missing Secrets."""
+    if plan["action"] in ("build", "impossible"):
+        yield f"{name_of(plan)}: {plan['why']}"
+    for reference in plan.get("missing_secrets", ()):
+        name, key = reference["secret"], reference["key"]
+        command = secret_set_command(name_of(plan), name, key)
         remedy = f": kn-lambda {command}" if command else ""
-        yield f"{name_of(one)} needs the key {key} in the Secret {name}{remedy}"
+        yield f"{name_of(plan)} needs the key {key} in the Secret {name}{remedy}"

@@ -1,4 +1,4 @@
-"""`ls`, `get`, `history`, `events` and `why`: how functions are, and what has led to that."""
+"""`ls`, `describe`, `history`, `events` and `why`: show the status and history of functions."""
 
 from argparse import Namespace
 from collections.abc import Iterator, Mapping
@@ -7,185 +7,206 @@ from typing import Any, Final
 
 from automation.functions import texts
 from kn_lambda import conditions
-from kn_lambda.client import Service, function_path, service_of
+from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
-from kn_lambda.output import TABLE, Output, pairs, shown, table
+from kn_lambda.output import TABLE, Output, format_pairs, sanitize, table
 
-_FIRST: Final = {"failed": 0, "asks": 1}
-_ADVISED: Final = 3
-"""Commands that are named as the next ones."""
+_LEVEL_ORDER: Final = {"failed": 0, "asks": 1}
+_MAX_SUGGESTIONS: Final = 3
+"""Maximum number of suggested next commands."""
 
 
-def list_functions(given: Namespace, output: Output) -> None:
+def list_functions(args: Namespace, output: Output) -> None:
     """List functions.
 
-    The service looks closer at 50 functions of a page, and knows of a broken Trigger once an event or `get`
-    has met it. Waiting events are named from 100 on, where the stack has `functionPrometheusUri`. A run that
-    has waited for its answer since before 0.2.0 is in `runs ls` only.
+    The control plane inspects 50 functions per page in detail. It knows of a broken Trigger once an event or
+    `describe` has encountered it. A backlog of 100 or more events is reported if the stack sets
+    `functionPrometheusUri`. A run that has waited for a callback since before 0.2.0 appears only in `runs
+    ls`.
     """
-    with service_of(given) as service:
-        limit = max(given.limit, 0)
-        every = service.listed("functions", limit + 1, third_party_id=given.third_party, phase=given.phase)
-        # The service remembers deleted functions for a day.
-        wanted = (one for one in every if given.phase or one["phase"] != "deleted")
-        found = list(islice(wanted, limit))
-        if next(wanted, None):
-            output.say(f"the list is truncated at {limit}; use --limit N to list more")
-        around = conditions.of_environment(service) if output.format == TABLE else []
-    if output.format == TABLE:  # those that need a person first
-        found.sort(
-            key=lambda one: _FIRST.get(next((each["level"] for each in _conditions(one)), ""), len(_FIRST))
+    with connect_service(args) as service:
+        limit = max(args.limit, 0)
+        all_functions = service.paginate(
+            "functions", limit + 1, third_party_id=args.third_party, phase=args.phase
+        )
+        # The control plane lists deleted functions for a day.
+        matching = (entry for entry in all_functions if args.phase or entry["phase"] != "deleted")
+        functions = list(islice(matching, limit))
+        if next(matching, None):
+            output.info(f"the list is truncated at {limit}; use --limit N to list more")
+        environment_conditions = conditions.environment_conditions(service) if output.format == TABLE else []
+    if output.format == TABLE:  # List the functions that need attention first.
+        functions.sort(
+            key=lambda entry: _LEVEL_ORDER.get(
+                next((condition["level"] for condition in _conditions(entry)), ""), len(_LEVEL_ORDER)
+            )
         )
     rows = [
         (
-            name_of(one),
-            one.get("status", {}).get("state") or one["phase"],
-            one["revision"],
-            one["build_status"],
-            output.age(one["desired_at"]),
-            one.get("failed_calls") or "",
-            _why(one),
+            name_of(entry),
+            entry.get("status", {}).get("state") or entry["phase"],
+            entry["revision"],
+            entry["build_status"],
+            output.age(entry["desired_at"]),
+            entry.get("failed_calls") or "",
+            _status_message(entry),
         )
-        for one in found
+        for entry in functions
     ]
     text = table(("NAME", "PHASE", "REVISION", "BUILD", "CHANGED", "FAILED", "MESSAGE"), rows)
-    output.result(found, text, [name_of(one) for one in found])
-    for one in around:
-        output.say(
-            f"{output.paint('red' if one['level'] == 'failed' else 'yellow', '!')} {shown(one['line'])}"
+    output.result(functions, text, [name_of(entry) for entry in functions])
+    for entry in environment_conditions:
+        output.info(
+            f"{output.colorize('red' if entry['level'] == 'failed' else 'yellow', '!')} {sanitize(entry['line'])}"
         )
-    worst = [*around, *(first[0] for one in found if (first := conditions.for_people(_conditions(one))))]
-    likely = (command for one in worst for command in conditions.commands([one])[:1])
-    conditions.advise(list(dict.fromkeys(likely))[:_ADVISED], output)
-    if not rows and (given.phase or given.third_party):
-        output.say("no matching functions found")
+    top_conditions = [
+        *environment_conditions,
+        *(urgent[0] for entry in functions if (urgent := conditions.needing_attention(_conditions(entry)))),
+    ]
+    suggestions = (command for entry in top_conditions for command in conditions.remedy_commands([entry])[:1])
+    conditions.print_next_commands(list(dict.fromkeys(suggestions))[:_MAX_SUGGESTIONS], output)
+    if not rows and (args.phase or args.third_party):
+        output.info("no matching functions found")
     elif not rows:
-        output.say("no functions found; to create one: kn-lambda init hello && kn-lambda deploy hello")
+        output.info("no functions found; to create one: kn-lambda init hello && kn-lambda deploy hello")
 
 
-def _conditions(one: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return a function's conditions; an earlier service tells none."""
-    return list(one.get("status", {}).get("conditions", ()))
+def _conditions(function: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return a function's conditions. Older control planes report none."""
+    return list(function.get("status", {}).get("conditions", ()))
 
 
-def _why(one: Mapping[str, Any]) -> str:
+def _status_message(function: Mapping[str, Any]) -> str:
     """Return a function's worst condition, and how many others there are."""
-    first, *others = _conditions(one) or [{"line": one.get("why") or ""}]
+    first, *others = _conditions(function) or [{"line": function.get("why") or ""}]
     return str(first["line"]) + (f" (and {len(others)} more)" if others else "")
 
 
-def get(given: Namespace, output: Output) -> int:
+def describe(args: Namespace, output: Output) -> int:
     """Print a function's status, and the next step."""
-    with service_of(given) as service:
-        name = service.named(given.name)
-        for found in _versions(service, name):
-            status = conditions.status_of(found)
-            output.result(found, _summary(name, found, status, output), [name])
-            conditions.advise(conditions.commands(status["conditions"]), output)
-            if not given.watch:
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
+        for function in _watch_function(service, name):
+            status = conditions.status_of(function)
+            output.result(function, _format_summary(name, function, status, output), [name])
+            conditions.print_next_commands(conditions.remedy_commands(status["conditions"]), output)
+            if not args.watch:
                 break
-    return Exit.FAILED if found["phase"] == "failed" else Exit.DONE
+    return Exit.FAILED if function["phase"] == "failed" else Exit.DONE
 
 
-def _versions(service: Service, name: str) -> Iterator[dict[str, Any]]:
-    """Yield a function as it is, and again after each change."""
-    seen = answer = service.ask("GET", function_path(name))
+def _watch_function(service: Service, name: str) -> Iterator[dict[str, Any]]:
+    """Yield a function's current state, and its new state after each change."""
+    latest = response = service.request("GET", function_path(name))
     while True:
-        if answer.status != 304:
-            seen = answer
-            yield seen.json()
-        answer = service.changed(function_path(name), seen)
+        if response.status != 304:
+            latest = response
+            yield latest.json()
+        response = service.wait_for_change(function_path(name), latest)
 
 
-def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
+def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
     from automation.events.configuration import describe_handler, describe_settings, describe_subscription
 
-    newest, ended = next(iter(found["revisions"]), None), found.get("ended")
-    author, action = texts.describe_revision_change(found["revisions"], 0) if newest else ("", "")
-    made = f"user {author} {action}" if author else action
-    return pairs(
+    newest, ended = next(iter(function["revisions"]), None), function.get("ended")
+    author, action = texts.describe_revision_change(function["revisions"], 0) if newest else ("", "")
+    origin = f"user {author} {action}" if author else action
+    return format_pairs(
         {
             "function": name,
-            "phase": found["phase"] + (", but failing" if status["state"] != found["phase"] else ""),
-            "conditions": "\n".join(_told(one, output) for one in status["conditions"]),
-            "ended": ended and f"{output.when(ended['at'])}: {ended['why']}",
+            "phase": function["phase"] + (", but failing" if status["state"] != function["phase"] else ""),
+            "conditions": "\n".join(
+                _format_condition(condition, output) for condition in status["conditions"]
+            ),
+            "ended": ended and f"{output.format_time(ended['at'])}: {ended['why']}",
             "kind": newest and describe_handler(newest),
-            "url": found.get("url"),
-            "public url": found.get("public_url"),
+            "url": function.get("url"),
+            "public url": function.get("public_url"),
             "revision": newest
-            and f"{found['revision']}, which {texts.describe_rollout_traffic(found['rollout'])}",
-            "deployed": newest and f"{output.when(newest['deployed_at'])} ({made})",
+            and f"{function['revision']}, which {texts.describe_rollout_traffic(function['rollout'])}",
+            "deployed": newest and f"{output.format_time(newest['deployed_at'])} ({origin})",
             "change": newest
             and ", ".join(filter(None, [texts.change_reason(newest), texts.format_commit(newest)])),
-            "events": "; ".join(map(describe_subscription, found["configuration"].get("on", ()))),
+            "events": "; ".join(map(describe_subscription, function["configuration"].get("on", ()))),
             "settings": "\n".join(
-                f"{label}: {text}" for label, text in describe_settings(found["configuration"])
+                f"{label}: {text}" for label, text in describe_settings(function["configuration"])
             ),
-            "build": _build(found),
-            "changed": output.when(found["desired_at"]),
+            "build": _format_build(function),
+            "changed": output.format_time(function["desired_at"]),
         }
     )
 
 
-def _told(one: Mapping[str, Any], output: Output) -> str:
-    """Return a condition with all lines of its cause, and since when it holds."""
-    began = f"started {output.when(one['since'])}" if one["since"] else ""
-    by = f", after a change by {one['by']}" if began and one["by"] and one["by"] not in one["title"] else ""
-    more = ". ".join(filter(None, [began + by, one["note"]]))
-    return "\n  ".join(filter(None, [*conditions.lines(one), more]))
+def _format_condition(condition: Mapping[str, Any], output: Output) -> str:
+    """Format a condition with its full cause and its start time."""
+    began = f"started {output.format_time(condition['since'])}" if condition["since"] else ""
+    author = (
+        f", after a change by {condition['by']}"
+        if began and condition["by"] and condition["by"] not in condition["title"]
+        else ""
+    )
+    details = ". ".join(filter(None, [began + author, condition["note"]]))
+    return "\n  ".join(filter(None, [*conditions.format_lines(condition), details]))
 
 
-def _build(found: Mapping[str, Any]) -> str:
-    """Return the latest build; if that is over and another revision runs, the build of that one."""
-    build, newest = found["build"] or {}, next(iter(found["revisions"]), None)
+def _format_build(function: Mapping[str, Any]) -> str:
+    """Describe the latest build. If it succeeded, describe the newest revision's build instead."""
+    build, newest = function["build"] or {}, next(iter(function["revisions"]), None)
     if build.get("status") == "succeeded" and newest:
         return f"{newest['build_id']} succeeded" if newest["build_id"] else ""
     return f"{build['build_id']} {build['status']}" if build else ""
 
 
-def history(given: Namespace, output: Output) -> None:
+def history(args: Namespace, output: Output) -> None:
     """List a function's revisions, newest first."""
-    with service_of(given) as service:
-        name = service.named(given.name)
-        found = service.get(function_path(name))
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
+        function = service.get(function_path(name))
     rows = [
         (
-            one["revision"],
-            output.age(one["deployed_at"]),
-            one.get("by"),
-            f"same as {one['restored']}" if one["restored"] else one["build_id"],
-            ", ".join(filter(None, [texts.change_reason(one), texts.format_commit(one)])),
-            texts.describe_revision_traffic(found, one) + (f": {one['failure']}" if one["failure"] else ""),
+            revision["revision"],
+            output.age(revision["deployed_at"]),
+            revision.get("by"),
+            f"same as {revision['restored']}" if revision["restored"] else revision["build_id"],
+            ", ".join(filter(None, [texts.change_reason(revision), texts.format_commit(revision)])),
+            texts.describe_revision_traffic(function, revision)
+            + (f": {revision['failure']}" if revision["failure"] else ""),
         )
-        for one in found["revisions"]
+        for revision in function["revisions"]
     ]
     text = table(("REVISION", "DEPLOYED", "BY", "BUILD", "CHANGE", "STATE"), rows)
-    output.result(found["revisions"], text, [str(one["revision"]) for one in found["revisions"]])
+    output.result(
+        function["revisions"], text, [str(revision["revision"]) for revision in function["revisions"]]
+    )
     if not rows:
-        output.say(f"{name} was deleted" if found["phase"] == "deleted" else f"{name} has no revisions yet")
+        output.info(
+            f"{name} was deleted" if function["phase"] == "deleted" else f"{name} has no revisions yet"
+        )
 
 
-def events(given: Namespace, output: Output) -> None:
-    """List a function's events and failed calls, oldest first. With --follow wait for new events."""
-    with service_of(given) as service:
-        name = service.named(given.name)
+def events(args: Namespace, output: Output) -> None:
+    """List a function's events and failed invocations, oldest first. --follow waits for more."""
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
         seen: set[tuple[str, str]] = set()
-        for found in _versions(service, name):
-            failed = [] if seen else _failed_calls(service, name)
-            for one in sorted([*found["events"], *failed], key=lambda one: str(one["handled_at"])):
-                if (one["source"], one["id"]) not in seen:
-                    seen.add((one["source"], one["id"]))
-                    why = f"  ({shown(one['reason'])})" if one["reason"] else ""
-                    what = f"{texts.short_event_type(one['type'])}  {shown(one['id'])}"
-                    text = f"{output.when(one['handled_at']):<20}  {one['status']:<16}{what}{why}"
-                    output.line(one, text)
-            if not given.follow:
+        for function in _watch_function(service, name):
+            failed = [] if seen else _failed_invocations(service, name)
+            for entry in sorted([*function["events"], *failed], key=lambda entry: str(entry["handled_at"])):
+                if (entry["source"], entry["id"]) not in seen:
+                    seen.add((entry["source"], entry["id"]))
+                    reason = f"  ({sanitize(entry['reason'])})" if entry["reason"] else ""
+                    label = f"{texts.short_event_type(entry['type'])}  {sanitize(entry['id'])}"
+                    text = (
+                        f"{output.format_time(entry['handled_at']):<20}  {entry['status']:<16}{label}{reason}"
+                    )
+                    output.line(entry, text)
+            if not args.follow:
                 return
 
 
-def _failed_calls(service: Service, name: str) -> list[dict[str, Any]]:
-    """Return the latest failed calls in the form of events."""
+def _failed_invocations(service: Service, name: str) -> list[dict[str, Any]]:
+    """Return the latest failed invocations in the format of events."""
     return [
         {
             **{key: run["event"][key] for key in ("id", "source", "type")},
@@ -198,26 +219,26 @@ def _failed_calls(service: Service, name: str) -> list[dict[str, Any]]:
     ]
 
 
-def why(given: Namespace, output: Output) -> None:
+def why(args: Namespace, output: Output) -> None:
     """Print the origin of a revision."""
-    said, _, revision = given.name.partition("@")
-    with service_of(given) as service:
-        name = service.named(said)
+    short_name, _, revision = args.name.partition("@")
+    with connect_service(args) as service:
+        name = service.qualify_name(short_name)
         function = service.get(function_path(name))
         number = revision or function["revision"]
         if not number:
             raise CommandError(f"{name} has no revisions yet", Exit.UNKNOWN, f"describe {name}")
-        found = service.get(function_path(name, "revisions", number, "provenance"))
-    own: dict[str, Any] = next(
-        (one for one in function["revisions"] if str(one["revision"]) == str(number)), {}
+        provenance = service.get(function_path(name, "revisions", number, "provenance"))
+    record: dict[str, Any] = next(
+        (entry for entry in function["revisions"] if str(entry["revision"]) == str(number)), {}
     )
-    people = {key: own.get(key) for key in ("by", "approved_by", "reason", "commit")}
-    output.result(found, pairs(dict(_flat("", {**people, **found}))))
+    authorship = {key: record.get(key) for key in ("by", "approved_by", "reason", "commit")}
+    output.result(provenance, format_pairs(dict(_flatten("", {**authorship, **provenance}))))
 
 
-def _flat(prefix: str, value: Any) -> Iterator[tuple[str, Any]]:
+def _flatten(prefix: str, value: Any) -> Iterator[tuple[str, Any]]:
     if isinstance(value, dict):
-        for key, one in value.items():
-            yield from _flat(f"{prefix}.{key}" if prefix else key, one)
+        for key, child in value.items():
+            yield from _flatten(f"{prefix}.{key}" if prefix else key, child)
     elif value not in (None, "", []):
         yield prefix, value

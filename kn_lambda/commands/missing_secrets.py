@@ -5,8 +5,8 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from automation.functions.texts import secret_set_command
-from kn_lambda.client import Service, function_path, path_of
-from kn_lambda.commands.secret import secrets_of
+from kn_lambda.client import Service, build_path, function_path
+from kn_lambda.commands.secret import locate_secrets
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import variables_of
 from kn_lambda.output import Output
@@ -18,18 +18,18 @@ _TIMEOUT_SECONDS: Final = 10
 """Limit for each read. The check is optional, so an unreachable cluster must not block a deployment."""
 
 
-def find_missing(given: Namespace, service: Service, references: Collection[Reference]) -> set[Reference]:
+def find_missing(args: Namespace, service: Service, references: Collection[Reference]) -> set[Reference]:
     """Return the references that do not exist. Raises CommandError if the Secrets cannot be read."""
-    cluster, _, path = secrets_of(given, service)
+    cluster, _, path = locate_secrets(args, service)
     secrets = {
-        name: cluster.ask("get", path + path_of(name), timeout=_TIMEOUT_SECONDS) or {}
+        name: cluster.request("get", path + build_path(name), timeout=_TIMEOUT_SECONDS) or {}
         for name in {name for name, _ in references}
     }
     return {(name, key) for name, key in references if key not in (secrets[name].get("data") or {})}
 
 
 def require_secrets(
-    given: Namespace, service: Service, name: str, layers: Mapping[str, Any], output: Output
+    args: Namespace, service: Service, name: str, layers: Mapping[str, Any], output: Output
 ) -> None:
     """Raise CommandError if function.yaml or a flag references a missing secret; a plan only warns.
 
@@ -40,7 +40,7 @@ def require_secrets(
     references = {
         variable: reference
         for variable, value in variables.items()
-        if variable not in given.unset and (reference := _parse_reference(value))
+        if variable not in args.unset and (reference := _parse_reference(value))
     }
     try:
         cluster_flags = Namespace(kube_context="", namespace="")
@@ -52,14 +52,14 @@ def require_secrets(
         return
     message = "\n".join(_describe_missing(name, *reference) for reference in dict.fromkeys(missing.values()))
     overridable = _find_overridable(service, name, missing) - from_flags.keys()
-    if given.plan or missing.keys() <= overridable:
+    if args.plan or missing.keys() <= overridable:
         output.warn(message)
     else:
         raise CommandError(f"{message}\nnothing was built or deployed", Exit.FAILED)
 
 
 def _parse_reference(value: Any) -> Reference | None:
-    """Return the reference in a variable's value. The service reports a malformed one."""
+    """Return the reference in a variable's value. The control plane reports malformed ones."""
     for spellings in (("valueFrom", "value_from"), ("secretKeyRef", "secret_key_ref")):
         value = next(filter(None, map(value.get, spellings)), None) if isinstance(value, Mapping) else None
     match value:
@@ -72,7 +72,9 @@ def _find_overridable(service: Service, name: str, references: Mapping[str, Refe
     """Return the variables that have another source now. An earlier flag may override function.yaml there."""
     configuration = service.find(function_path(name)).get("configuration", {})
     current: dict[str, Reference | None] = dict.fromkeys(configuration.get("env", ()))
-    current |= {one["name"]: (one["secret"], one["key"]) for one in configuration.get("secrets", ())}
+    current |= {
+        secret["name"]: (secret["secret"], secret["key"]) for secret in configuration.get("secrets", ())
+    }
     return {
         variable
         for variable, reference in references.items()

@@ -6,37 +6,37 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kn_lambda import rollout
-from kn_lambda.client import Service, function_path, service_of
+from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
-from kn_lambda.plans import change, told
+from kn_lambda.plans import print_reply, send_change
 
 _WITHOUT_RESTART: Final = "spec.source: missing"
-"""How a service that does not know `restart` rejects the event. Its version number may be the same."""
+"""Error text of a control plane that does not support `restart`. Its version may be the same."""
 
 
-def restart(given: Namespace, output: Output) -> int:
+def restart(args: Namespace, output: Output) -> int:
     """Roll out a new revision of the running image, and wait until it is ready."""
-    deadline, began = rollout.deadline(given.timeout), time.monotonic()
-    with service_of(given) as service:
-        name = service.named(given.name)
+    deadline, began = rollout.deadline(args.timeout), time.monotonic()
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
         service.get(function_path(name))  # reports an unknown name with a suggestion
-        with rollout.going_on(name):
-            reply = request_restart(service, name, given)
-        status = told(reply, output, [name], service)
-        if reply["status"] not in ("planned", "parked") and not given.no_wait:
-            found = wait_for_restart(service, name, reply, deadline, output)
-            rollout.report(name, found, output, time.monotonic() - began)
+        with rollout.explain_interrupt(name):
+            reply = request_restart(service, name, args)
+        status = print_reply(reply, output, [name], service)
+        if reply["status"] not in ("planned", "parked") and not args.no_wait:
+            function = wait_for_restart(service, name, reply, deadline, output)
+            rollout.report(name, function, output, time.monotonic() - began)
         return status
 
 
-def request_restart(service: Service, name: str, given: Namespace) -> dict[str, Any]:
+def request_restart(service: Service, name: str, args: Namespace) -> dict[str, Any]:
     """Send the restart event with the flags of a change, and return the reply. Raises CommandError."""
     tenant, function = name.split("/")
     data = {"metadata": {"namespace": tenant, "name": function}, "restart": True}
     try:
-        return change(service, "function.deploy", data, given, name)
+        return send_change(service, "function.deploy", data, args, name)
     except CommandError as error:
         if _WITHOUT_RESTART not in error.message:
             raise
@@ -52,6 +52,6 @@ def wait_for_restart(
     service: Service, name: str, reply: Mapping[str, Any], deadline: float, output: Output
 ) -> dict[str, Any]:
     """Return the function when the revision of a restart is ready. Raises CommandError."""
-    with rollout.going_on(name):
+    with rollout.explain_interrupt(name):
         revision, trial = reply.get("revision"), reply.get("trial_id", "")
         return rollout.wait(service, name, revision, deadline, output, trial=trial)

@@ -1,4 +1,4 @@
-"""`runs ls|show|logs|cancel|retry|callback`: calls, Jobs and runs of durable functions."""
+"""`runs ls|show|logs|cancel|retry|callback`: manage invocations, Jobs and durable runs."""
 
 import json
 from argparse import Namespace
@@ -9,242 +9,251 @@ from typing import Any, Final
 
 from automation.logs.lines import parse_message
 from kn_lambda import dry_runs
-from kn_lambda.client import Service, path_of, service_of
+from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.event_data import data_of
-from kn_lambda.function_names import function_name, ids_of, name_of
-from kn_lambda.output import Output, shown, table
-from kn_lambda.prompts import confirmed
+from kn_lambda.event_data import read_data
+from kn_lambda.function_names import current_function_name, ids_of, name_of
+from kn_lambda.output import Output, sanitize, table
+from kn_lambda.prompts import confirm
 from kn_lambda.run_texts import (
-    OPEN,
+    ACTIVE_STATES,
     RUN_CHARACTERS,
-    about,
+    error_location,
     first_line,
-    lines_of,
+    format_duration,
+    format_run,
     next_command,
-    place_of,
-    took,
-    why,
+    status_message,
+    summarize_invocation,
 )
 
-_MOST: Final = 100
-"""Failed calls that are sent again at one time."""
-_SEARCHED: Final = 1000
-"""Latest runs among which failed calls are looked for."""
-_ANSWERS: Final = {"yes": "true", "y": "true", "no": "false", "n": "false"}
-_CALL_ENDS: Final = "the event was "
-"""What a runtime's last line for a call has."""
+_MAX_RETRIED: Final = 100
+"""Maximum number of failed invocations to retry at once."""
+_MAX_SEARCHED: Final = 1000
+"""Number of recent runs to search for failed invocations."""
+_BOOLEAN_WORDS: Final = {"yes": "true", "y": "true", "no": "false", "n": "false"}
+_INVOCATION_END_MARKER: Final = "the event was "
+"""Text in the runtime's last log line for an invocation."""
 
 
-def list_runs(given: Namespace, output: Output) -> None:
-    """List runs, the latest first: failed calls, Jobs, those of durable functions, and the last calls."""
-    here = "" if given.name or given.everywhere or given.correlation else function_name()
-    said = {"all": given.all and "true", "slowest": given.slow and "true", "text": given.grep}
-    wanted = {name: value for name, value in said.items() if value}
-    with service_of(given) as service:
-        function = service.named(given.name or here) if given.name or here else ""
-        most = max(given.limit, _SEARCHED) if given.state else given.limit
-        runs = _runs(service, function, most, correlation_id=given.correlation, **wanted)
-        found = list(islice((one for one in runs if given.state in ("", one["state"])), max(given.limit, 0)))
-    (_print_calls if wanted else _print)(found, output)
-    if here:
-        output.say(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
-    if found:
-        output.say(f"  next: kn-lambda runs show {found[0]['id'][:RUN_CHARACTERS]}")
-    elif given.state:
-        output.say(f"no runs found in state {given.state}")
-    elif given.grep:
-        output.say("no recorded invocation contains this text")
-        output.say(
+def list_runs(args: Namespace, output: Output) -> None:
+    """List runs, newest first: failed and recent invocations, Jobs and durable runs."""
+    folder_function = "" if args.name or args.everywhere or args.correlation else current_function_name()
+    options = {"all": args.all and "true", "slowest": args.slow and "true", "text": args.grep}
+    filters = {name: value for name, value in options.items() if value}
+    with connect_service(args) as service:
+        function = service.qualify_name(args.name or folder_function) if args.name or folder_function else ""
+        limit = max(args.limit, _MAX_SEARCHED) if args.state else args.limit
+        runs = _fetch_runs(service, function, limit, correlation_id=args.correlation, **filters)
+        matching = list(islice((run for run in runs if args.state in ("", run["state"])), max(args.limit, 0)))
+    (_print_invocations if filters else _print_runs)(matching, output)
+    if folder_function:
+        output.info(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
+    if matching:
+        output.info(f"  next: kn-lambda runs show {matching[0]['id'][:RUN_CHARACTERS]}")
+    elif args.state:
+        output.info(f"no runs found in state {args.state}")
+    elif args.grep:
+        output.info("no recorded invocation contains this text")
+        output.info(
             "  busy functions record data for only some invocations, and searching it requires the "
             "`data` permission"
         )
-    elif wanted:
-        output.say("no invocations were recorded in the last few days")
+    elif filters:
+        output.info("no invocations were recorded in the last few days")
     else:
-        whose = f" with correlation ID {shown(given.correlation)}" if given.correlation else ""
-        output.say(f"no failed invocations, Jobs or durable runs{whose} in the last few days")
-        output.say(
-            f"  to include successful invocations: kn-lambda runs ls {given.name and f'{given.name} '}--all"
+        suffix = f" with correlation ID {sanitize(args.correlation)}" if args.correlation else ""
+        output.info(f"no failed invocations, Jobs or durable runs{suffix} in the last few days")
+        output.info(
+            f"  to include successful invocations: kn-lambda runs ls {args.name and f'{args.name} '}--all"
         )
-    if not found or any(one["state"] == "failed" and not one.get("has_data") for one in found):
-        output.say("  to list dead letters, including events that never reached a function: kn-lambda dlq ls")
+    if not matching or any(run["state"] == "failed" and not run.get("has_data") for run in matching):
+        output.info(
+            "  to list dead letters, including events that never reached a function: kn-lambda dlq ls"
+        )
 
 
-def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:
+def _print_invocations(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
     rows = [
         (
-            one["id"][:RUN_CHARACTERS],
-            name_of(one),
-            one["revision"],
-            output.age(one["ended_at"]),
-            took(one),
-            one["state"],
-            about(one),
+            run["id"][:RUN_CHARACTERS],
+            name_of(run),
+            run["revision"],
+            output.age(run["ended_at"]),
+            format_duration(run),
+            run["state"],
+            summarize_invocation(run),
         )
-        for one in found
+        for run in runs
     ]
     titles = ("RUN", "FUNCTION", "REVISION", "UPDATED", "DURATION", "STATE", "EVENT")
-    output.result(found, table(titles, rows), [one["id"] for one in found])
+    output.result(runs, table(titles, rows), [run["id"] for run in runs])
 
 
-def _print(found: Sequence[Mapping[str, Any]], output: Output) -> None:
+def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
     rows = [
         (
-            one["id"][:RUN_CHARACTERS],
-            name_of(one),
-            one["kind"],
-            one["revision"],
-            output.age(one["ended_at"]),
-            one["attempts"] + one["more"],
-            one["state"],
-            place_of(one),
-            why(one),
+            run["id"][:RUN_CHARACTERS],
+            name_of(run),
+            run["kind"],
+            run["revision"],
+            output.age(run["ended_at"]),
+            run["attempts"] + run["more"],
+            run["state"],
+            error_location(run),
+            status_message(run),
         )
-        for one in found
+        for run in runs
     ]
     titles = ("RUN", "FUNCTION", "KIND", "REVISION", "UPDATED", "ATTEMPTS", "STATE", "LOCATION", "MESSAGE")
-    output.result(found, table(titles, rows), [one["id"] for one in found])
+    output.result(runs, table(titles, rows), [run["id"] for run in runs])
 
 
-def show(given: Namespace, output: Output) -> None:
-    """Print what became of a run: its error with the place in the code, its steps, its log lines."""
-    with service_of(given) as service:
-        found = service.get(path_of("runs", given.run))
-    output.result(found, "\n".join(lines_of(found, output)), [found["id"]])
-    if command := next_command(found):
-        output.say(f"  next: kn-lambda runs {command}")
+def show(args: Namespace, output: Output) -> None:
+    """Print a run's result, error location, steps and log lines."""
+    with connect_service(args) as service:
+        run = service.get(build_path("runs", args.run))
+    output.result(run, "\n".join(format_run(run, output)), [run["id"]])
+    if command := next_command(run):
+        output.info(f"  next: kn-lambda runs {command}")
 
 
-def logs(given: Namespace, output: Output) -> None:
+def logs(args: Namespace, output: Output) -> None:
     """Print the log of a run. With --follow wait for new lines until it has ended."""
-    with service_of(given) as service:
-        path = path_of("runs", given.run, "logs")
+    with connect_service(args) as service:
+        path = build_path("runs", args.run, "logs")
         while True:
-            for kind, data, _ in service.lines(path, follow="true" if given.follow else ""):
+            for kind, data, _ in service.stream_events(path, follow="true" if args.follow else ""):
                 if kind == "message":
                     line = json.loads(data)
-                    output.line(line, output.logged(parse_message(line["text"])))
-                if given.follow and _may_be_over(kind, data):
-                    found = service.get(path_of("runs", given.run))
-                    if found["state"] not in OPEN:
-                        output.say(
-                            f"the run has ended ({found['state']}); next: kn-lambda runs show {given.run}"
+                    output.line(line, output.format_log_message(parse_message(line["text"])))
+                if args.follow and _may_have_ended(kind, data):
+                    run = service.get(build_path("runs", args.run))
+                    if run["state"] not in ACTIVE_STATES:
+                        output.info(
+                            f"the run has ended ({run['state']}); next: kn-lambda runs show {args.run}"
                         )
                         return
-            if not given.follow:
+            if not args.follow:
                 return
 
 
-def cancel(given: Namespace, output: Output) -> None:
+def cancel(args: Namespace, output: Output) -> None:
     """Cancel a Job, or a run of a durable function."""
-    with service_of(given) as service:
-        if given.plan:
-            dry_runs.preview_run_cancel(service, given.run, output)
+    with connect_service(args) as service:
+        if args.plan:
+            dry_runs.preview_run_cancel(service, args.run, output)
             return
-        told = service.post(path_of("runs", given.run, "cancel"))
-    output.result(told, shown(told["message"]), [told["run_id"]])
+        reply = service.post(build_path("runs", args.run, "cancel"))
+    output.result(reply, sanitize(reply["message"]), [reply["run_id"]])
 
 
-def retry(given: Namespace, output: Output) -> int:
-    """Send the event of a failed call again, or those of all, to the revision that runs now."""
-    if bool(given.all) == bool(given.run):
+def retry(args: Namespace, output: Output) -> int:
+    """Retry one or all failed invocations on the current revision."""
+    if bool(args.all) == bool(args.run):
         raise CommandError("specify either a run ID, or --all with a function name", Exit.MISUSED, "runs ls")
-    if given.all and given.step:
+    if args.all and args.step:
         raise CommandError("--from cannot be combined with --all", Exit.MISUSED, "runs retry --help")
-    with service_of(given) as service:
-        if given.all:
-            return _retry_all(service, given, output)
-        if given.plan:
-            _print([dry_runs.check_run_retry(service, given.run, given.step)], output)
-            output.say("this run would be retried")
+    with connect_service(args) as service:
+        if args.all:
+            return _retry_all(service, args, output)
+        if args.plan:
+            _print_runs([dry_runs.check_run_retry(service, args.run, args.step)], output)
+            output.info("this run would be retried")
             return Exit.DONE
-        answer = _sent_again(service, given.run, given.step)
-    run = answer["run_id"]
-    output.result(answer, shown(answer["message"]), [run])
-    if answer["status"] == "failed":
+        reply = _retry_run(service, args.run, args.step)
+    run = reply["run_id"]
+    output.result(reply, sanitize(reply["message"]), [run])
+    if reply["status"] == "failed":
         raise CommandError(
-            f"the retry failed: {_error(answer)}", Exit.FAILED, f"runs show {run[:RUN_CHARACTERS]}"
+            f"the retry failed: {_format_error(reply)}", Exit.FAILED, f"runs show {run[:RUN_CHARACTERS]}"
         )
     return Exit.DONE
 
 
-def _retry_all(service: Service, given: Namespace, output: Output) -> int:
-    """Send failed calls of a function again, once the user has agreed to their number."""
-    name = service.named(given.all)
+def _retry_all(service: Service, args: Namespace, output: Output) -> int:
+    """Retry a function's failed invocations after the user confirms their number."""
+    name = service.qualify_name(args.all)
     runs = (
-        one for one in _runs(service, name, _SEARCHED) if (one["kind"], one["state"]) == ("call", "failed")
+        run
+        for run in _fetch_runs(service, name, _MAX_SEARCHED)
+        if (run["kind"], run["state"]) == ("call", "failed")
     )
-    found = list(islice(runs, _MOST))[::-1]
-    calls = f"{len(found)} failed {'invocation' if len(found) == 1 else 'invocations'} of {name}"
-    if given.plan:
-        _print(found, output)
-        output.say(f"{calls} would be retried")
+    failed_runs = list(islice(runs, _MAX_RETRIED))[::-1]
+    description = (
+        f"{len(failed_runs)} failed {'invocation' if len(failed_runs) == 1 else 'invocations'} of {name}"
+    )
+    if args.plan:
+        _print_runs(failed_runs, output)
+        output.info(f"{description} would be retried")
         return Exit.DONE
-    if found:
-        confirmed(f"retry {calls}", given, output)
+    if failed_runs:
+        confirm(f"retry {description}", args, output)
     failed = 0
-    for one in found:
+    for run in failed_runs:
         try:
-            answer = _sent_again(service, one["id"])
-            told = f"failed again: {_error(answer)}" if answer["status"] == "failed" else answer["status"]
-        except CommandError as refused:
-            if refused.status == Exit.UNREACHED:
+            reply = _retry_run(service, run["id"])
+            outcome = (
+                f"failed again: {_format_error(reply)}" if reply["status"] == "failed" else reply["status"]
+            )
+        except CommandError as error:
+            if error.status == Exit.UNREACHED:
                 raise
-            answer = {"run_id": one["id"], "status": "refused", "message": refused.message}
-            told = f"not retried: {refused.message}"
-        failed += answer["status"] in ("failed", "refused")
-        title = one["event"]["subject"] or f"invocation at {one['ended_at'][11:19]}"
+            reply = {"run_id": run["id"], "status": "refused", "message": error.message}
+            outcome = f"not retried: {error.message}"
+        failed += reply["status"] in ("failed", "refused")
+        title = run["event"]["subject"] or f"invocation at {run['ended_at'][11:19]}"
         output.line(
-            answer, f"{one['id'][:RUN_CHARACTERS]}  {shown(first_line(title))}: {shown(first_line(told))}"
+            reply,
+            f"{run['id'][:RUN_CHARACTERS]}  {sanitize(first_line(title))}: {sanitize(first_line(outcome))}",
         )
-    output.say(
-        f"{len(found) - failed} of {calls} retried successfully"
-        if found
+    output.info(
+        f"{len(failed_runs) - failed} of {description} retried successfully"
+        if failed_runs
         else f"{name} has no failed invocations"
     )
     return Exit.FAILED if failed else Exit.DONE
 
 
-def _sent_again(service: Service, run: str, step: str = "") -> dict[str, Any]:
-    """Return what came of a run's event. It is sent once: the function may have run."""
-    path, query = path_of("runs", run, "retry"), {"from": step}
-    return service.ask("POST", path, b"", query=query, repeatable=False).json()
+def _retry_run(service: Service, run: str, step: str = "") -> dict[str, Any]:
+    """Retry a run and return the reply. The request is sent once, as the function may have run."""
+    path, query = build_path("runs", run, "retry"), {"from": step}
+    return service.request("POST", path, b"", query=query, repeatable=False).json()
 
 
-def _error(answer: Mapping[str, Any]) -> str:
-    error = (answer["result"] or {}).get("error") or {}
+def _format_error(reply: Mapping[str, Any]) -> str:
+    error = (reply["result"] or {}).get("error") or {}
     return f"{error.get('code', '')}: {error.get('message', '')}"
 
 
-def callback(given: Namespace, output: Output) -> None:
-    """Answer what a run of a durable function waits for, with data or with an error."""
-    step, data = (given.step, given.data) if given.data or given.fail else ("", given.step)
-    if bool(data) is bool(given.fail):
+def callback(args: Namespace, output: Output) -> None:
+    """Send a result or an error to a durable run that waits for a callback."""
+    step, data = (args.step, args.data) if args.data or args.fail else ("", args.step)
+    if bool(data) is bool(args.fail):
         raise CommandError("specify either DATA or --fail TEXT", Exit.MISUSED, "runs callback --help")
-    if meant := _ANSWERS.get(data.casefold()):
-        words = filter(None, ("runs callback", given.run, step and quote(step), meant))
+    if literal := _BOOLEAN_WORDS.get(data.casefold()):
+        words = filter(None, ("runs callback", args.run, step and quote(step), literal))
         raise CommandError(
-            f"the callback result must be JSON: write {meant} instead of {data}",
+            f"the callback result must be JSON: write {literal} instead of {data}",
             Exit.MISUSED,
             " ".join(words),
         )
-    said = {"error": given.fail} if given.fail else {"result": data_of(data)}
-    with service_of(given) as service:
-        if given.plan:
-            dry_runs.preview_callback(service, given.run, step, output, fails=bool(given.fail))
+    body = {"error": args.fail} if args.fail else {"result": read_data(data)}
+    with connect_service(args) as service:
+        if args.plan:
+            dry_runs.preview_callback(service, args.run, step, output, fails=bool(args.fail))
             return
-        told = service.post(path_of("runs", given.run, "answer"), {"step": step, **said})
-    output.result(told, shown(told["message"]), [told["run_id"]])
-    output.say(f"  next: kn-lambda runs show {given.run}")
+        reply = service.post(build_path("runs", args.run, "answer"), {"step": step, **body})
+    output.result(reply, sanitize(reply["message"]), [reply["run_id"]])
+    output.info(f"  next: kn-lambda runs show {args.run}")
 
 
-def _may_be_over(kind: str, data: str) -> bool:
-    """Return whether a run may have ended: no pod is left, a call is over, or its log tells nothing new."""
+def _may_have_ended(kind: str, data: str) -> bool:
+    """Return whether a run may have ended: no pods remain, an invocation ended, or the log is idle."""
     if kind == "state":
         return not json.loads(data)["pods"]
-    return kind in ("", "end") or _CALL_ENDS in data
+    return kind in ("", "end") or _INVOCATION_END_MARKER in data
 
 
-def _runs(service: Service, name: str, limit: int, **asked: str) -> Iterator[dict[str, Any]]:
-    return islice(service.listed("runs", limit, **ids_of(name), **asked), max(limit, 0))
+def _fetch_runs(service: Service, name: str, limit: int, **filters: str) -> Iterator[dict[str, Any]]:
+    return islice(service.paginate("runs", limit, **ids_of(name), **filters), max(limit, 0))

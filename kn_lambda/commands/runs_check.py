@@ -1,4 +1,4 @@
-"""`runs check|move`: what other code makes of a function's durable runs that wait."""
+"""`runs check|move`: test waiting durable runs against newer code, and move them to it."""
 
 import shlex
 import socket
@@ -9,144 +9,152 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda.client import Service, function_path, service_of
+from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, table
 from kn_lambda.run_texts import RUN_CHARACTERS
 
-_CHECKS: Final = "DurableExecutionChecks"
-"""Key of a call's data by which functions' wrappers know that they are asked for replays."""
+_REPLAY_REQUEST_KEY: Final = "DurableExecutionChecks"
+"""Key in an invocation's data that asks the runtime wrapper to replay runs."""
 _VARIABLES: Final = {"DURABLE": "replays", "AWS_REGION": "local", "AWS_DEFAULT_REGION": "local"}
-"""Without a region AWS's client does not start."""
+"""The AWS client does not start without a region."""
 _CONTINUES: Final = "continues"
-_NONE: Final = "{} has no runs waiting on an earlier revision"
+_NO_RUNS_MESSAGE: Final = "{} has no runs waiting on an earlier revision"
 
 
-def check(given: Namespace, output: Output) -> None:
-    """Print which of them could go on with the newest revision, or with a folder's code, and why not."""
-    if getattr(given, "code", ""):
-        _check_code(given, output)
+def check(args: Namespace, output: Output) -> None:
+    """Print which waiting runs are compatible with the latest revision or a folder's code."""
+    if getattr(args, "code", ""):
+        _check_code(args, output)
         return
-    with service_of(given) as service:
-        name = service.named(given.name)
-        found = service.post(_path(name, "check"))
-    output.result(found, _listed(found))
-    if not found["count"]:
-        output.say(_NONE.format(name))
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
+        report = service.post(_path(name, "check"))
+    output.result(report, _format_verdicts(report))
+    if not report["count"]:
+        output.info(_NO_RUNS_MESSAGE.format(name))
         return
-    replayed = f"replayed on revision {found['revision']}: {found['replayed']}"
-    output.say(f"{_waiting(found['count'])}; {replayed}")
-    _warn_of_mixed_up(found, output)
-    if any(one["verdict"] == _CONTINUES for one in found["verdicts"]):
-        output.say(f"  next: kn-lambda runs move {name}")
+    replayed = f"replayed on revision {report['revision']}: {report['replayed']}"
+    output.info(f"{_format_waiting(report['count'])}; {replayed}")
+    _warn_about_unnamed_steps(report, output)
+    if any(verdict["verdict"] == _CONTINUES for verdict in report["verdicts"]):
+        output.info(f"  next: kn-lambda runs move {name}")
 
 
-def _check_code(given: Namespace, output: Output) -> None:
+def _check_code(args: Namespace, output: Output) -> None:
     """Replay runs with code on this machine, before it is deployed."""
-    folder = Path(given.code).resolve()
+    folder = Path(args.code).resolve()
     if not folder.is_dir():
-        hint = f"runs check {given.name} --code {folder_of(given.name)}"
-        raise CommandError(f"{given.code} is not a folder", Exit.MISUSED, hint)
-    with service_of(given) as service:
-        name = service.named(given.name)
+        hint = f"runs check {args.name} --code {folder_of(args.name)}"
+        raise CommandError(f"{args.code} is not a folder", Exit.MISUSED, hint)
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
         questions = service.get(_path(name, "questions"))["questions"]
         if not questions:
             output.result({"count": 0, "verdicts": []}, "")
-            output.say(f"{name} has no waiting runs")
+            output.info(f"{name} has no waiting runs")
             return
-        made = iter(_replays(folder, [call for one in questions for call in one["calls"]], output))
+        replays = iter(
+            _replay_locally(folder, [call for question in questions for call in question["calls"]], output)
+        )
         answers = [
-            {"run": one["run"], "entries": one["entries"], "replays": list(islice(made, len(one["calls"])))}
-            for one in questions
+            {
+                "run": question["run"],
+                "entries": question["entries"],
+                "replays": list(islice(replays, len(question["calls"]))),
+            }
+            for question in questions
         ]
-        found = service.post(_path(name, "answers"), {"answers": answers})
-    output.result(found, _listed(found))
-    runs = "1 run is waiting" if found["count"] == 1 else f"{found['count']} runs are waiting"
-    output.say(f"{runs}; replayed with the code in {given.code}: {found['replayed']}")
-    _warn_of_mixed_up(found, output)
-    output.say("deploying does not affect these runs: they finish on the revision on which they started")
+        report = service.post(_path(name, "answers"), {"answers": answers})
+    output.result(report, _format_verdicts(report))
+    runs = "1 run is waiting" if report["count"] == 1 else f"{report['count']} runs are waiting"
+    output.info(f"{runs}; replayed with the code in {args.code}: {report['replayed']}")
+    _warn_about_unnamed_steps(report, output)
+    output.info("deploying does not affect these runs: they finish on the revision on which they started")
 
 
-def _replays(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
-    """Return what a folder's function answers to calls for replays. Raises CommandError."""
-    from kn_lambda.dev_process import LOCAL, call, is_ready, serving
+def _replay_locally(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
+    """Run a folder's function and return its results for replay requests. Raises CommandError."""
+    from kn_lambda.dev_process import LOCALHOST, invoke_local, serve, wait_until_ready
 
-    with socket.create_server((LOCAL, 0)) as free:
-        port = free.getsockname()[1]
+    with socket.create_server((LOCALHOST, 0)) as probe:
+        port = probe.getsockname()[1]
     with (
-        tempfile.TemporaryDirectory(prefix="kn-lambda-") as place,
-        serving(folder, Path(place).resolve(), port, "", output, _VARIABLES) as served,
+        tempfile.TemporaryDirectory(prefix="kn-lambda-") as work_dir,
+        serve(folder, Path(work_dir).resolve(), port, "", output, _VARIABLES) as process,
     ):
-        if not is_ready(served, port):
+        if not wait_until_ready(process, port):
             raise CommandError(f"the function in {folder.name} failed to start")
-        answer = call(port, {_CHECKS: calls})
-    found = answer["result"]["body"] if "result" in answer else {"unfit": answer["error"]["message"]}
-    if "replays" not in found:
-        raise CommandError(f"the function in {folder.name} cannot replay runs: {found['unfit']}")
-    return list(found["replays"])
+        response = invoke_local(port, {_REPLAY_REQUEST_KEY: calls})
+    body = response["result"]["body"] if "result" in response else {"unfit": response["error"]["message"]}
+    if "replays" not in body:
+        raise CommandError(f"the function in {folder.name} cannot replay runs: {body['unfit']}")
+    return list(body["replays"])
 
 
-def _warn_of_mixed_up(found: Mapping[str, Any], output: Output) -> None:
-    if any(one["mixed_up"] for one in found["verdicts"] if one["verdict"] == _CONTINUES):
-        output.say(
+def _warn_about_unnamed_steps(report: Mapping[str, Any], output: Output) -> None:
+    if any(verdict["mixed_up"] for verdict in report["verdicts"] if verdict["verdict"] == _CONTINUES):
+        output.info(
             "some consecutive steps are unnamed; if their order has changed, they will get each other's "
             "results"
         )
 
 
-def move(given: Namespace, output: Output) -> None:
-    """Let those that continue go on with it."""
-    if given.plan:
-        check(given, output)
+def move(args: Namespace, output: Output) -> None:
+    """Move the compatible waiting runs to the latest revision."""
+    if args.plan:
+        check(args, output)
         return
-    with service_of(given) as service:
-        name = service.named(given.name)
-        found = service.post(_path(name, "move"))
-    left = [one for one in found["verdicts"] if one["verdict"] != _CONTINUES]
-    output.result(found, _listed({**found, "verdicts": left}))
-    if not found["count"]:
-        output.say(_NONE.format(name))
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
+        report = service.post(_path(name, "move"))
+    incompatible = [verdict for verdict in report["verdicts"] if verdict["verdict"] != _CONTINUES]
+    output.result(report, _format_verdicts({**report, "verdicts": incompatible}))
+    if not report["count"]:
+        output.info(_NO_RUNS_MESSAGE.format(name))
         return
-    output.say(f"moved to revision {found['revision']}: {found['moved']} of {found['count']} runs")
-    if late := found["count"] - sum(one["count"] for one in left) - found["moved"]:
-        output.say(f"  {late} advanced in the meantime; next: kn-lambda runs move {name}")
+    output.info(f"moved to revision {report['revision']}: {report['moved']} of {report['count']} runs")
+    if advanced := report["count"] - sum(verdict["count"] for verdict in incompatible) - report["moved"]:
+        output.info(f"  {advanced} advanced in the meantime; next: kn-lambda runs move {name}")
 
 
-def suggest_check(plan: Mapping[str, Any], given: Namespace, name: str, output: Output) -> None:
-    """Say how to find out what durable runs that wait would make of new code, if the plan names some."""
-    if not given.image and any(line["about"] == "runs" for line in plan.get("summary") or ()):
-        command = f"kn-lambda runs check {name} --code {shlex.quote(given.folder)}"
-        output.say(f"  to check which waiting runs are compatible with this code: {command}")
+def suggest_check(plan: Mapping[str, Any], args: Namespace, name: str, output: Output) -> None:
+    """Suggest `runs check --code` if the plan mentions waiting durable runs."""
+    if not args.image and any(line["about"] == "runs" for line in plan.get("summary") or ()):
+        command = f"kn-lambda runs check {name} --code {shlex.quote(args.folder)}"
+        output.info(f"  to check which waiting runs are compatible with this code: {command}")
 
 
-def tell_waiting(service: Service, name: str, revision: int, output: Output) -> None:
-    """Say how many runs wait on revisions before this one, if any do."""
+def print_waiting_runs(service: Service, name: str, revision: int, output: Output) -> None:
+    """Print how many runs wait on revisions before this one, if any."""
     revisions = service.find(_path(name), 503).get("revisions", {})
     if count := sum(runs for number, runs in revisions.items() if int(number) < revision):
-        output.say(_waiting(count))
-        output.say(f"  to check which are compatible with this revision: kn-lambda runs check {name}")
+        output.info(_format_waiting(count))
+        output.info(f"  to check which are compatible with this revision: kn-lambda runs check {name}")
 
 
-def _path(name: str, *what: str) -> str:
-    return function_path(name, "waiting-runs", *what)
+def _path(name: str, *segments: str) -> str:
+    return function_path(name, "waiting-runs", *segments)
 
 
-def _waiting(count: int) -> str:
+def _format_waiting(count: int) -> str:
     if count == 1:
         return "1 run is waiting on an earlier revision and will finish there"
     return f"{count} runs are waiting on earlier revisions and will finish there"
 
 
-def _listed(found: Mapping[str, Any]) -> str:
+def _format_verdicts(report: Mapping[str, Any]) -> str:
     rows = [
         (
-            one["verdict"],
-            one["count"],
-            ", ".join(map(str, one["revisions"])),
-            next((run[:RUN_CHARACTERS] for run in one["runs"]), ""),
-            f"next: {one['why']}" if one["verdict"] == _CONTINUES and one["why"] else one["why"],
+            verdict["verdict"],
+            verdict["count"],
+            ", ".join(map(str, verdict["revisions"])),
+            next((run[:RUN_CHARACTERS] for run in verdict["runs"]), ""),
+            f"next: {verdict['why']}"
+            if verdict["verdict"] == _CONTINUES and verdict["why"]
+            else verdict["why"],
         )
-        for one in found["verdicts"]
+        for verdict in report["verdicts"]
     ]
     return table(("VERDICT", "RUNS", "REVISION", "EXAMPLE", "DETAILS"), rows)

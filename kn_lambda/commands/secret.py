@@ -1,6 +1,7 @@
-"""`secret set|ls|rm`: values for a function's variables that only the cluster keeps.
+"""`secret set|ls|rm`: manage a function's secret environment variables.
 
-They are in one Secret of the function, which the user's own account writes. The service never sees them.
+Each function has one Secret, which is written with the user's own account. The control plane never sees the
+values.
 """
 
 import base64
@@ -11,7 +12,7 @@ from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME
 from kn_lambda import conditions, prompts, rollout
-from kn_lambda.client import Service, function_path, path_of, service_of
+from kn_lambda.client import Service, build_path, connect_service, function_path
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_restarts, restart_consumers
 from kn_lambda.dry_runs import print_dry_run
@@ -19,184 +20,186 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
 
-_TRIES: Final = 5
+_MAX_ATTEMPTS: Final = 5
 
 
-def secret_of(name: str) -> str:
+def function_secret_name(name: str) -> str:
     """Return the name of a function's own Secret."""
     from components import naming
 
     return naming.function_secret(*name.split("/"))
 
 
-def secrets_of(given: Namespace, service: Service) -> tuple[Cluster, str, str]:
-    """Return a service's cluster, its namespace, and the path of the Secrets there. Raises CommandError."""
-    where = {"context": given.kube_context} if given.kube_context else dict(service.settings.cluster)
-    if not where:  # kubectl's default cluster may be any other one
+def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str]:
+    """Return the control plane's cluster, namespace and Secrets API path. Raises CommandError."""
+    location = {"context": args.kube_context} if args.kube_context else dict(service.settings.cluster)
+    if not location:  # kubectl's default cluster may be a different one.
         raise CommandError(
             f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
             "to `context set`",
             Exit.MISUSED,
             "to list kubeconfig contexts: kubectl config get-contexts",
         )
-    namespace = given.namespace or where.get("namespace") or service.get("/whoami").get("namespace") or ""
+    namespace = args.namespace or location.get("namespace") or service.get("/whoami").get("namespace") or ""
     if not namespace:
         raise CommandError(
             "the control plane does not report its namespace; specify --namespace", Exit.MISUSED
         )
-    return Cluster(where), namespace, path_of("api", "v1", "namespaces", namespace, "secrets")
+    return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
 
 
 class _Secret:
     """The Secret of one function."""
 
-    def __init__(self, given: Namespace, service: Service) -> None:
-        self.function = service.named(given.name)
-        self.name = secret_of(self.function)
-        self._cluster, self._namespace, self._path = secrets_of(given, service)
+    def __init__(self, args: Namespace, service: Service) -> None:
+        self.function = service.qualify_name(args.name)
+        self.name = function_secret_name(self.function)
+        self._cluster, self._namespace, self._path = locate_secrets(args, service)
         # With a server-side dry run, the API server authorizes and validates a write without storing it.
-        self._write_options = "?dryRun=All" if getattr(given, "plan", False) else ""
+        self._write_options = "?dryRun=All" if getattr(args, "plan", False) else ""
 
     def __str__(self) -> str:
         return f"the Secret {self._namespace}/{self.name} {self._cluster}"
 
     def read(self) -> dict[str, str]:
         """Return the values by their keys, in base64."""
-        return (self._cluster.ask("get", f"{self._path}/{self.name}") or {}).get("data") or {}
+        return (self._cluster.request("get", f"{self._path}/{self.name}") or {}).get("data") or {}
 
-    def change(self, edited: Callable[[dict[str, str]], dict[str, str]]) -> None:
-        """Change the values, and keep what others change meanwhile. Without values there is no Secret."""
-        for _ in range(_TRIES):
-            found: dict[str, Any] | None = self._cluster.ask("get", f"{self._path}/{self.name}")
-            document = found or {
+    def update(self, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
+        """Update the values, retrying on conflicts. A Secret without values is deleted."""
+        for _ in range(_MAX_ATTEMPTS):
+            existing: dict[str, Any] | None = self._cluster.request("get", f"{self._path}/{self.name}")
+            document = existing or {
                 "apiVersion": "v1",
                 "kind": "Secret",
                 "metadata": {"name": self.name, "labels": {"app.kubernetes.io/managed-by": "kn-lambda"}},
             }
-            document["data"] = edited(document.get("data") or {})
+            document["data"] = edit(document.get("data") or {})
             try:
-                if found and not document["data"]:
-                    self._cluster.ask("delete", f"{self._path}/{self.name}{self._write_options}")
-                elif found:
-                    self._cluster.ask("replace", f"{self._path}/{self.name}{self._write_options}", document)
+                if existing and not document["data"]:
+                    self._cluster.request("delete", f"{self._path}/{self.name}{self._write_options}")
+                elif existing:
+                    self._cluster.request(
+                        "replace", f"{self._path}/{self.name}{self._write_options}", document
+                    )
                 elif document["data"]:
-                    self._cluster.ask("create", f"{self._path}{self._write_options}", document)
+                    self._cluster.request("create", f"{self._path}{self._write_options}", document)
                 return
             except Conflict:
                 continue
         raise CommandError(f"cannot update {self} because of concurrent changes; try again", Exit.FAILED)
 
 
-def set_value(given: Namespace, output: Output) -> None:
-    """Store a value, typed or from the standard input, and restart the functions that use it.
+def set_value(args: Namespace, output: Output) -> None:
+    """Store a value from a prompt or standard input, and restart the functions that use it.
 
-    The exit status only says whether the value was stored. A restart that did not succeed is a warning.
+    The exit status reflects only whether the value was stored. A failed restart is a warning.
     """
-    if "=" in given.key:
+    if "=" in args.key:
         raise CommandError(
             "pass only the key, not the value: arguments are visible to other users and are saved in the "
             "shell history",
             Exit.MISUSED,
-            f"secret set {given.name} {given.key.partition('=')[0]}{_cluster_flags(given)}",
+            f"secret set {args.name} {args.key.partition('=')[0]}{_cluster_flags(args)}",
         )
-    if not VARIABLE_NAME.fullmatch(given.key):
+    if not VARIABLE_NAME.fullmatch(args.key):
         raise CommandError(
-            f"invalid environment variable name {given.key!r}: use only letters, digits and _", Exit.MISUSED
+            f"invalid environment variable name {args.key!r}: use only letters, digits and _", Exit.MISUSED
         )
-    rollout.deadline(given.timeout)  # rejects an invalid one before the value is stored
-    with service_of(given) as service:
-        secret = _Secret(given, service)
-        value = prompts.hidden(f"value for {given.key}", may_ask=not given.no_input)
+    rollout.deadline(args.timeout)  # rejects an invalid one before the value is stored
+    with connect_service(args) as service:
+        secret = _Secret(args, service)
+        value = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
         if b"\0" in value:
             raise CommandError(
                 "environment variables cannot contain NUL bytes; encode the value in base64", Exit.MISUSED
             )
-        secret.change(lambda data: {**data, given.key: base64.b64encode(value).decode()})
-        if given.plan:
-            _preview_set(service, secret, given, output)
+        secret.update(lambda data: {**data, args.key: base64.b64encode(value).decode()})
+        if args.plan:
+            _preview_set(service, secret, args, output)
             return
-        output.say(f"stored {given.key} in {secret}")
-        restarts = _apply_value(service, secret, given, output)
-    result = {"secret": secret.name, "key": given.key, "restarts": [one.as_json() for one in restarts]}
-    output.result(result, "", [f"{secret.name}/{given.key}"])
+        output.info(f"stored {args.key} in {secret}")
+        restarts = _apply_value(service, secret, args, output)
+    result = {"secret": secret.name, "key": args.key, "restarts": [restart.as_json() for restart in restarts]}
+    output.result(result, "", [f"{secret.name}/{args.key}"])
 
 
-def _preview_set(service: Service, secret: _Secret, given: Namespace, output: Output) -> None:
+def _preview_set(service: Service, secret: _Secret, args: Namespace, output: Output) -> None:
     """Print where the value would be stored, and which functions would restart."""
-    names = find_consumers(service, secret.function, secret.name, given.key)
-    if given.no_restart:
+    names = find_consumers(service, secret.function, secret.name, args.key)
+    if args.no_restart:
         restarts = [Restart(name, "skipped") for name in names]
     else:
         restarts = preview_restarts(service, names, output)
     print_dry_run(
         output,
-        f"{given.key} would be stored in {secret}",
-        f"{secret.name}/{given.key}",
+        f"{args.key} would be stored in {secret}",
+        f"{secret.name}/{args.key}",
         secret=secret.name,
-        key=given.key,
+        key=args.key,
         restarts=[restart.as_json() for restart in restarts],
     )
 
 
-def _apply_value(service: Service, secret: _Secret, given: Namespace, output: Output) -> list[Restart]:
+def _apply_value(service: Service, secret: _Secret, args: Namespace, output: Output) -> list[Restart]:
     """Restart the functions that use the stored key, or print how to make use of it."""
     try:
-        names = find_consumers(service, secret.function, secret.name, given.key)
+        names = find_consumers(service, secret.function, secret.name, args.key)
     except CommandError as error:
         message = f"the value is stored, but no function was restarted: {error.message}"
         raise CommandError(message, error.status, f"restart {secret.function}") from error
     if not names:
-        output.say(f"  next: kn-lambda deploy {folder_of(given.name)} --secret {given.key}")
-    elif given.no_restart:
-        output.say("  running instances keep the old value")
-        conditions.advise((f"restart {name}" for name in names), output)
+        output.info(f"  next: kn-lambda deploy {folder_of(args.name)} --secret {args.key}")
+    elif args.no_restart:
+        output.info("  running instances keep the old value")
+        conditions.print_next_commands((f"restart {name}" for name in names), output)
         return [Restart(name, "skipped") for name in names]
-    deadline = None if given.no_wait else rollout.deadline(given.timeout)
-    return restart_consumers(service, names, given.key, deadline, output)
+    deadline = None if args.no_wait else rollout.deadline(args.timeout)
+    return restart_consumers(service, names, args.key, deadline, output)
 
 
-def list_keys(given: Namespace, output: Output) -> None:
+def list_keys(args: Namespace, output: Output) -> None:
     """List the keys, without their values."""
-    with service_of(given) as service:
-        secret = _Secret(given, service)
+    with connect_service(args) as service:
+        secret = _Secret(args, service)
         keys = sorted(secret.read())
     output.result(keys, "\n".join(keys), keys)
     if not keys:
-        output.say(f"{secret.function} has no secrets")
+        output.info(f"{secret.function} has no secrets")
 
 
-def remove(given: Namespace, output: Output) -> None:
+def remove(args: Namespace, output: Output) -> None:
     """Delete a value that the function does not use."""
-    with service_of(given) as service:
-        secret = _Secret(given, service)
-        if given.key not in secret.read():
+    with connect_service(args) as service:
+        secret = _Secret(args, service)
+        if args.key not in secret.read():
             raise CommandError(
-                f"key {given.key} not found in {secret}",
+                f"key {args.key} not found in {secret}",
                 Exit.UNKNOWN,
-                f"secret ls {given.name}{_cluster_flags(given)}",
+                f"secret ls {args.name}{_cluster_flags(args)}",
             )
-        if given.key in _uses(service, secret):
+        if args.key in _keys_in_use(service, secret):
             raise CommandError(
-                f"cannot delete {given.key}: {secret.function} uses it and could not start without it",
+                f"cannot delete {args.key}: {secret.function} uses it and could not start without it",
                 Exit.MISUSED,
-                f"deploy {folder_of(given.name)} --unset {given.key}",
+                f"deploy {folder_of(args.name)} --unset {args.key}",
             )
-        secret.change(lambda data: {key: value for key, value in data.items() if key != given.key})
-    if given.plan:
-        message = f"{given.key} would be deleted from {secret}"
-        print_dry_run(output, message, f"{secret.name}/{given.key}", secret=secret.name, key=given.key)
+        secret.update(lambda data: {key: value for key, value in data.items() if key != args.key})
+    if args.plan:
+        message = f"{args.key} would be deleted from {secret}"
+        print_dry_run(output, message, f"{secret.name}/{args.key}", secret=secret.name, key=args.key)
         return
-    output.result({"secret": secret.name, "key": given.key}, "", [f"{secret.name}/{given.key}"])
-    output.say(f"deleted {given.key}")
+    output.result({"secret": secret.name, "key": args.key}, "", [f"{secret.name}/{args.key}"])
+    output.info(f"deleted {args.key}")
 
 
-def _uses(service: Service, secret: _Secret) -> set[str]:
-    """Return the keys that the function's variables are taken from."""
-    found = service.find(function_path(secret.function)).get("configuration", {}).get("secrets", ())
-    return {one["key"] for one in found if one["secret"] == secret.name}
+def _keys_in_use(service: Service, secret: _Secret) -> set[str]:
+    """Return the keys that the function's variables reference."""
+    references = service.find(function_path(secret.function)).get("configuration", {}).get("secrets", ())
+    return {reference["key"] for reference in references if reference["secret"] == secret.name}
 
 
-def _cluster_flags(given: Namespace) -> str:
+def _cluster_flags(args: Namespace) -> str:
     """Return the flags that chose the cluster, for a hint."""
-    flags = {"--kube-context": given.kube_context, "--namespace": given.namespace}
+    flags = {"--kube-context": args.kube_context, "--namespace": args.namespace}
     return "".join(f" {flag} {shlex.quote(value)}" for flag, value in flags.items() if value)

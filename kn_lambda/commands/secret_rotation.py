@@ -34,10 +34,12 @@ class Restart:
 def find_consumers(service: Service, owner: str, secret: str, key: str) -> list[str]:
     """Return the functions that run with a key of the Secret of `owner`. Raises CommandError."""
     reference = f"{secret}/{key}"
-    # An older service lists no references, but its description of the owner has them.
+    # An older control plane lists no references, but its description of the owner has them.
     described = service.find(function_path(owner))
     names = [owner] if described and reference in secret_references(described) else []
-    names += (name_of(one) for one in all_functions(service) if reference in one.get("secrets", ()))
+    names += (
+        name_of(function) for function in all_functions(service) if reference in function.get("secrets", ())
+    )
     return list(dict.fromkeys(names))
 
 
@@ -70,7 +72,7 @@ def preview_restarts(service: Service, names: list[str], output: Output) -> list
             output.warn(f"{restart.name} could not be restarted: {error.message}")
             continue
         restart.message = f"the restart requires approval ({', '.join(gates)})" if gates else ""
-        output.say("; ".join(filter(None, (f"{restart.name} would be restarted", restart.message))))
+        output.info("; ".join(filter(None, (f"{restart.name} would be restarted", restart.message))))
     return restarts
 
 
@@ -91,19 +93,19 @@ def _start(service: Service, restart: Restart, key: str, output: Output) -> None
         approve = f"kn-lambda approve {restart.reply['plan_id']}{as_another(service)}"
         _warn(restart, key, f"next, as a different user: {approve}", output)
     else:
-        output.say(f"restarting {restart.name}")
+        output.info(f"restarting {restart.name}")
 
 
 def _wait(service: Service, restart: Restart, key: str, deadline: float, output: Output) -> None:
     try:
-        found = wait_for_restart(service, restart.name, restart.reply, deadline, output)
+        function = wait_for_restart(service, restart.name, restart.reply, deadline, output)
     except CommandError as error:
         restart.result = "not_ready" if error.status in (Exit.LATE, Exit.WAITS) else "failed"
         restart.message = error.message
         _warn(restart, key, error.remedy or f"see: kn-lambda describe {restart.name}", output)
         return
     restart.result = "ready"
-    output.say(f"revision {found['revision']} of {restart.name} is ready and uses the new value")
+    output.info(f"revision {function['revision']} of {restart.name} is ready and uses the new value")
 
 
 def _warn(restart: Restart, key: str, remedy: str, output: Output) -> None:

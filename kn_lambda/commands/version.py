@@ -1,4 +1,4 @@
-"""`--version`: the version of this program, and on a terminal that of the service."""
+"""`--version`: prints the client's version, and on a terminal also the control plane's."""
 
 import os
 import sys
@@ -8,23 +8,23 @@ from service import VERSION
 
 
 def overview() -> str:
-    """Return this version, for scripts alone. A terminal gets the service's too, if that answers at once."""
-    service = _of_service() if sys.stdout.isatty() else ""
+    """Return the client's version. On a terminal, add the control plane's if it responds promptly."""
+    service = _control_plane_version() if sys.stdout.isatty() else ""
     return f"{VERSION}\n{service}".rstrip()
 
 
-def _of_service() -> str:
+def _control_plane_version() -> str:
     from kn_lambda.client import Service
     from kn_lambda.errors import CommandError
-    from kn_lambda.output import shown
-    from kn_lambda.settings import find
+    from kn_lambda.output import sanitize
+    from kn_lambda.settings import resolve_settings
 
     try:
-        settings = find({}, os.environ, Path.cwd())
-        if not settings.server:  # A port forwarding takes seconds.
+        settings = resolve_settings({}, os.environ, Path.cwd())
+        if not settings.server:  # Port forwarding would take seconds.
             return ""
         with Service(settings) as service:
             version = service.version()
     except CommandError:
         return ""
-    return shown(f"control plane {version} at {settings.server}") if version else ""
+    return sanitize(f"control plane {version} at {settings.server}") if version else ""

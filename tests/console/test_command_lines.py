@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from console.command_lines import format_command
-from kn_lambda.flags import parser
+from kn_lambda.flags import build_parser
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ def test_commands_shown_for_an_event_are_valid_for_kn_lambda(kind, data, command
         assert found == command
     words = shlex.split(found)
     name = " ".join(words[:1])
-    given = vars(parser(name).parse_intermixed_args(words[1:]))
+    given = vars(build_parser(name).parse_intermixed_args(words[1:]))
     if name == "send":
         assert (given["type"], given["subject"], json.loads(given["data"])) == (
             event["type"],

@@ -4,7 +4,7 @@ import re
 
 from automation.durable import journal, operations
 from automation.events.configuration import Durable
-from kn_lambda.project_files import contents_of
+from kn_lambda.project_files import collect_contents
 from tests.docs.pages import read_page
 
 PAGE = read_page("guides/durable-functions.md")
@@ -31,4 +31,4 @@ def test_its_handler_is_found_to_be_durable(tmp_path):
     (code,) = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
     (tmp_path / "handler.py").write_text(code)
 
-    assert contents_of(tmp_path).durable == "handler.py"
+    assert collect_contents(tmp_path).durable == "handler.py"

@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from kn_lambda.function_yaml import manifest_of
+from kn_lambda.function_yaml import read_manifest
 from tests.docs.pages import PAGES, ROOT, blocks, read_page
 from tests.docs.specifications import parse_command
 from tests.kn_lambda.world import parsed
@@ -32,7 +32,7 @@ COMMANDS = sorted(
 @pytest.mark.parametrize("text", SPECIFICATIONS)
 def test_specification_is_valid(text, tmp_path):
     (tmp_path / "function.yaml").write_text(text)
-    spec = manifest_of(tmp_path)["spec"]
+    spec = read_manifest(tmp_path)["spec"]
 
     event = parse_command("service.update", {"name": "demo/hello", "spec": spec})
 

@@ -4,7 +4,7 @@ import jsonschema
 import pytest
 
 from automation import schemas
-from kn_lambda.function_yaml import manifest_of
+from kn_lambda.function_yaml import read_manifest
 from tests.docs.generate import function_yaml
 from tests.docs.generate.__main__ import GENERATORS
 from tests.docs.specifications import parse_command
@@ -29,7 +29,7 @@ def test_every_function_yaml_field_is_documented():
 def test_function_yaml_example_is_valid(path, tmp_path):
     example = function_yaml.example_yaml(function_yaml.FIELDS[path])
     (tmp_path / "function.yaml").write_text(example)
-    data = {"metadata": {"namespace": "demo", "name": "hello"}, **manifest_of(tmp_path)}
+    data = {"metadata": {"namespace": "demo", "name": "hello"}, **read_manifest(tmp_path)}
 
     parse_command("service.update", data)
 

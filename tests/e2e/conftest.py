@@ -140,7 +140,7 @@ class Terminal:
 def kn(session, tmp_path, monkeypatch, capsys):
     """A terminal in an empty folder and home, from which the platform is found as that of `make run` is."""
     at_home(monkeypatch, tmp_path, tmp_path)
-    with local_platforms.found_everywhere(session.data.parent, state_folder(os.environ)):
+    with local_platforms.advertise(session.data.parent, state_folder(os.environ)):
         yield Terminal(capsys)
 
 

@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from kn_lambda import responses
-from kn_lambda.client import Service, event
+from kn_lambda.client import Service, build_event
 from kn_lambda.errors import Exit
-from kn_lambda.proxies import Way
+from kn_lambda.proxies import Endpoint
 from kn_lambda.settings import Settings
 from service import VERSION
 from service.errors import NotFound, refuse_routing
@@ -23,7 +23,7 @@ AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
 REFUSAL = {"error": "no", "details": ["because", "no"], "correlation_id": "c-1"}
 WAYS = {
     "get": (lambda service: service.get("/functions") == {"status": "done"}, DONE),
-    "event": (lambda service: service.send(event("t", {})).json() == {"status": "done"}, DONE),
+    "event": (lambda service: service.send(build_event("t", {})).json() == {"status": "done"}, DONE),
     "stream": (lambda service: [name for name, *_ in service.lines("/logs")] == ["end"], END),
 }
 """Whether a kind of request comes to its end, and the answer for that."""
@@ -97,7 +97,7 @@ def test_a_service_may_be_behind_a_path(server):
     server.answers = [answer(503, {"retry-after": "10"}), DONE, END]
     service = Service(Settings(server=f"{server.url}/lambda/"))
     service.get("/functions", limit=1)
-    list(service.lines("/builds/b/logs"))
+    list(service.stream_events("/builds/b/logs"))
     assert [one.target for one in server.seen[1:]] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
 
 
@@ -121,7 +121,7 @@ def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(here):
         (thread := threading.Thread(target=refuse)).start()
         service = Service(Settings(server=f"http://127.0.0.1:{proxy.getsockname()[1]}"))
         with refused("too large"):
-            service.ask("PUT", "/code", here / "code")
+            service.request("PUT", "/code", here / "code")
         thread.join()
 
 
@@ -140,7 +140,7 @@ def test_a_stream_is_taken_up_where_it_broke_off(server, service):
     (answer(503, AT_ONCE, error="busy"), "busy"),
 )
 def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server, service, monkeypatch):
-    monkeypatch.setattr(responses, "SILENCE_SECONDS", -1)
+    monkeypatch.setattr(responses, "RETRY_NOTICE_SECONDS", -1)
     server.answers = [first, first, last]
     assert ends(service)
     assert service.said == [f"{why.format(server.url)}; retrying for 60 s"]
@@ -201,7 +201,7 @@ def test_a_proxy_of_the_environment_is_used_and_opens_a_tunnel_for_https(proxy, 
 )
 def test_no_proxy_names_hosts_and_networks(url, exempt, is_direct, proxy, monkeypatch):
     monkeypatch.setenv("no_proxy", exempt)
-    assert (Way.to(url).proxy is None) == is_direct
+    assert (Endpoint.for_url(url).proxy is None) == is_direct
 
 
 IN_A_CLUSTER = Settings(kube={"context": "kind"})

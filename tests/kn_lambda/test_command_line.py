@@ -7,9 +7,9 @@ from importlib import import_module
 
 from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import Exit
-from kn_lambda.flags import EXAMPLES, FLAGS, parser
-from kn_lambda.function_names import complete, of_folder
-from kn_lambda.output import pairs, shown, shown_lines, table
+from kn_lambda.flags import EXAMPLES, FLAGS, build_parser
+from kn_lambda.function_names import fill_default_name, name_from_folder
+from kn_lambda.output import format_pairs, sanitize, sanitize_lines, table
 from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.world import ROOT, answer, handlers, parsed, refused, saying, written
@@ -31,7 +31,7 @@ def test_every_command_has_help_the_common_flags_and_somebody_who_carries_it_out
     status, out, _ = cli(f"{command} --help")
     assert (status, out.replace("\n", " ")) == (0, saying(about[1:]))
     common = {"--output", "--context", "--server", "--quiet", "--verbose", "--no-input", "--color"}
-    assert common <= parser(command)._option_string_actions.keys()
+    assert common <= build_parser(command)._option_string_actions.keys()
 
 
 def test_texts_and_the_documentation_have_the_commands_and_exit_statuses_that_there_are():
@@ -131,7 +131,7 @@ def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server,
 )
 def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
     written(here, handlers("parser.py"))
-    complete(given := parsed(line))
+    fill_default_name(given := parsed(line))
     assert {name: vars(given)[name] for name in expected} == expected
 
 
@@ -146,7 +146,7 @@ def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
 )
 def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder, name, here):
     with refused("" if name else "invalid name …; allowed: 1 to 63") as error:
-        assert of_folder(here / folder) == name
+        assert name_from_folder(here / folder) == name
     assert name or "--name NAME" in error.value.hint
 
 
@@ -197,12 +197,14 @@ def test_only_a_terminal_is_told_the_services_version_too(typed, answers, more, 
     tab=("a\tb", None),
 )
 def test_control_characters_are_escaped_and_all_scripts_stay(text, escaped):
-    assert shown(text) == (escaped or text)
+    assert sanitize(text) == (escaped or text)
 
 
 def test_lines_stay_lines_and_keep_to_their_column():
-    assert shown_lines("# hello\n./a.go:12:8: error\x1b[0m") == "# hello\n./a.go:12:8: error\\x1b[0m"
-    assert pairs({"name": "a", "why": "one\nname  b", "url": ""}) == "name  a\nwhy   one\n      name  b"
+    assert sanitize_lines("# hello\n./a.go:12:8: error\x1b[0m") == "# hello\n./a.go:12:8: error\\x1b[0m"
+    assert (
+        format_pairs({"name": "a", "why": "one\nname  b", "url": ""}) == "name  a\nwhy   one\n      name  b"
+    )
 
 
 @cases(

@@ -11,9 +11,9 @@ import pytest
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
 from kn_lambda.client import Service
-from kn_lambda.durable_functions import change_of
+from kn_lambda.durable_functions import infer_durable_spec
 from kn_lambda.errors import Exit
-from kn_lambda.git import commit_of, lacks
+from kn_lambda.git import commit_of, is_commit_missing
 from kn_lambda.gitignore import remedy_for_missing
 from tests.automation import worlds
 from tests.automation.functions.rollouts import CANARY, image, look, run, sound
@@ -105,7 +105,7 @@ def test_files_that_it_has_are_sent_until_funcignore_decides(revisions, code, ow
     ({"durable": {}}, "", {"durable": {}}, {}, ""),
 )
 def test_a_function_is_made_durable_only_where_nobody_has_said_otherwise(spec, file, now, added, notice):
-    assert change_of(spec, file, now) == (added, saying(notice))
+    assert infer_durable_spec(spec, file, now) == (added, saying(notice))
 
 
 def of(folder, image=None):
@@ -141,14 +141,16 @@ def test_a_colleagues_commit_is_missed_until_it_is_pulled(prices, here, home):
     git(here, "clone", ".", theirs := home / "theirs")
     commit(theirs, "new prices", "more")
     found = commit_of(of(theirs))["commit"]
-    assert [lacks(of(folder), found) for folder in (here, theirs, home)] == [True, False, False]
-    assert not lacks(of(theirs), found | {"id": found["id"][:7]})
+    assert [is_commit_missing(of(folder), found) for folder in (here, theirs, home)] == [True, False, False]
+    assert not is_commit_missing(of(theirs), found | {"id": found["id"][:7]})
     git(here, "fetch", theirs, "HEAD")
-    assert lacks(of(here), found)
+    assert is_commit_missing(of(here), found)
     git(here, "merge", "--ff-only", "FETCH_HEAD")
-    assert not lacks(of(here), found)
+    assert not is_commit_missing(of(here), found)
     git(here, "config", "user.name", "Ada Ö")
-    assert not lacks(of(here), found | {"id": "0" * 40}), "who rewrote an own commit has its changes"
+    assert not is_commit_missing(of(here), found | {"id": "0" * 40}), (
+        "who rewrote an own commit has its changes"
+    )
 
 
 @cases(("", "n", []), ("", "y", [STORED, ENOUGH]), ("--yes", "", [STORED, ENOUGH]))
@@ -319,14 +321,14 @@ def test_functions_are_found_below_a_folder(empty, files, sent, said, steps, cli
 
 
 def test_a_later_folder_is_retried_when_the_service_refuses_a_connection(steps, cli, monkeypatch):
-    send, refusals = Service._once, [ConnectionRefusedError()]
+    send, refusals = Service._request_once, [ConnectionRefusedError()]
 
     def refuse_once(*arguments):
         if steps == ["sent:new"] and refusals:
             raise refusals.pop()
         return send(*arguments)
 
-    monkeypatch.setattr(Service, "_once", refuse_once)
+    monkeypatch.setattr(Service, "_request_once", refuse_once)
     for folder in ("new", "same"):
         written(folder, handlers("parser.py"))
     assert (cli("deploy new same --no-wait").status, steps) == (Exit.DONE, ["sent:new", "sent:same"])

@@ -17,8 +17,8 @@ from automation.source.nodejs import COMPILER
 from emulator.ports import free_port
 from kn_lambda import child_processes
 from kn_lambda.errors import Exit
-from kn_lambda.file_changes import Watched
-from kn_lambda.project_files import files_of
+from kn_lambda.file_changes import FolderWatcher
+from kn_lambda.project_files import list_files
 from tests.automation.tables import cases
 from tests.kn_lambda.world import CALL, PYTHON, Like, ctrl_c, handlers, saying, written
 from tests.on_the_path import needs
@@ -37,7 +37,7 @@ def own_python(monkeypatch):
 @pytest.fixture
 def dev(cli, clock, monkeypatch):
     """Run the current folder with these files, and call it; then again after each change, until Ctrl-C."""
-    monkeypatch.setattr(child_processes, "end_on_signals", lambda: None)
+    monkeypatch.setattr(child_processes, "exit_on_signals", lambda: None)
 
     def run(files, *changes):
         written(".", files)
@@ -146,7 +146,10 @@ def test_no_process_outlives_it(by, status, tmp_path):
 
 def test_a_child_process_imports_nothing_from_the_current_folder(here):
     written(here, {"ctypes.py": "print('theirs')"})
-    assert subprocess.check_output(child_processes.tied(["echo", "ours"], signal.SIGTERM)) == b"ours\n"
+    assert (
+        subprocess.check_output(child_processes.with_parent_death_signal(["echo", "ours"], signal.SIGTERM))
+        == b"ours\n"
+    )
 
 
 GREETING = {"dependencies": {"greeting": "1.0.0"}}
@@ -249,7 +252,7 @@ BY_RENAMING = "cp -p parser.py new; mv parser.py parser.py~; mv new parser.py"
 )
 def test_what_happens_to_code_and_new_packages_are_changes_and_nothing_else_is(steps, here, clock):
     written(here, handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
-    watched = Watched(here, lambda: files_of(here).values())
+    watched = FolderWatcher(here, lambda: list_files(here).values())
     for commands, is_change in steps.items():
         subprocess.run(commands, shell=True, check=True)
         assert (watched.has_changed(), watched.has_changed()) == (is_change, False), commands

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from kn_lambda.command_list import COMMANDS
 from kn_lambda.errors import Exit
-from kn_lambda.flags import parser
+from kn_lambda.flags import build_parser
 from tests.automation.tables import cases
 from tests.kn_lambda.world import answer, page, parsed, saying
 
@@ -50,7 +50,7 @@ SUCCESSFUL_INVOCATION = run("succeeded", "call", history=[{"what": "succeeded"}]
 
 @cases(*sorted(name for name, (_, function) in COMMANDS.items() if function))
 def test_every_command_is_read_only_or_has_the_flag(command):
-    flags = parser(command)._option_string_actions
+    flags = build_parser(command)._option_string_actions
     if command in READ_ONLY | LOCAL_PROCESSES | ENGINE_COMMANDS:
         assert "--dry-run" not in flags
     else:

@@ -102,7 +102,7 @@ class Environment:
 def lost(server, monkeypatch):
     made = Environment()
     server.handler = made.handle
-    monkeypatch.setattr(env, "engine", made.engine)
+    monkeypatch.setattr(env, "run_engine", made.engine)
     return made
 
 
@@ -162,7 +162,7 @@ def test_the_environment_comes_first_where_its_program_is(
     lost.needs, lost.is_away = {"a": [], "quick": ["heal"]}, gone == "service"
     lost.broker = ["500"] * 2 if gone == "broker" else []
     stored = [lost.plan("quick") | {"secrets": [{"secret": "own", "key": "KEY"}]}]
-    monkeypatch.setattr(env, "lost_functions", lambda: stored)
+    monkeypatch.setattr(env, "load_offline_restore_plans", lambda: stored)
     written(".", file)
     ended = cli(f"env restore {flag}")
     assert (ended.status, ended.out + ended.err, lost.ran, lost.asked) == (status, saying(said), ran, asked)

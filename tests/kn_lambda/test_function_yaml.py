@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from kn_lambda.function_yaml import manifest_of
+from kn_lambda.function_yaml import read_manifest
 from tests.automation.tables import cases
 from tests.kn_lambda.world import refused, written
 
 
 @pytest.fixture
 def read(tmp_path):
-    return lambda text, name="function.yaml": manifest_of(written(tmp_path, {name: text}))
+    return lambda text, name="function.yaml": read_manifest(written(tmp_path, {name: text}))
 
 
 @cases("utf-8-sig", "utf-16")

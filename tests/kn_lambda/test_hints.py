@@ -7,7 +7,7 @@ import shlex
 from automation.functions.description import describe
 from kn_lambda import conditions
 from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
-from kn_lambda.hints import copyable
+from kn_lambda.hints import make_copyable
 from tests.automation import worlds
 from tests.automation.tables import cases
 from tests.kn_lambda.world import ROOT, answer, handlers, parsed, saying, written
@@ -104,7 +104,7 @@ def test_a_hint_has_what_is_known(place, line, found, said, cli, monkeypatch):
 def test_a_hint_has_the_program_and_the_platform_that_were_typed(typed, on_path, text, told, monkeypatch):
     monkeypatch.setattr("sys.argv", shlex.split(typed))
     monkeypatch.setattr("shutil.which", lambda name: on_path)
-    assert copyable(text) == told
+    assert make_copyable(text) == told
 
 
 @cases(
@@ -113,4 +113,4 @@ def test_a_hint_has_the_program_and_the_platform_that_were_typed(typed, on_path,
     ("logs shop/get", "logs shop/get"),
 )
 def test_advice_from_an_older_control_plane_is_shown_with_the_documented_names(former, documented):
-    assert conditions.commands([{"remedies": [{"command": former}]}]) == [documented]
+    assert conditions.remedy_commands([{"remedies": [{"command": former}]}]) == [documented]

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kn_lambda.monorepo_files import beside, joined
-from kn_lambda.project_files import contents_of
+from kn_lambda.monorepo_files import find_dependencies, merge_contents
+from kn_lambda.project_files import collect_contents
 from tests.automation.tables import cases
 from tests.kn_lambda.world import PYTHON, Like, git, tree, written
 
@@ -20,7 +20,7 @@ def shop(here):
 def needed(shop, own, above):
     """Return the packages, with a slash, and the single files that a function with these files needs."""
     folder = written(written(shop, above) / "apps/orders", own)
-    around = beside(folder, contents_of(folder).files.values())
+    around = find_dependencies(folder, collect_contents(folder).files.values())
     packages = {f"{path.relative_to(shop)}/" for path in around.packages}
     return packages | {str(path.relative_to(shop)) for path in around.files}
 
@@ -143,7 +143,7 @@ def test_nothing_is_sent_from_the_users_home_or_what_is_not_shared(place, sent, 
 def test_monorepos_keep_their_folders(shop, home):
     files = {"apps/orders/requirements.txt": f"-e {PRICES}", "libs/prices/web/main.py": PYTHON}
     folder = written(shop, files, *(f"libs/prices/.env.{number}" for number in range(9))) / "apps/orders"
-    whole = joined(folder, contents_of(folder), beside(folder), home)
+    whole = merge_contents(folder, collect_contents(folder), find_dependencies(folder), home)
     expected = tree(files, {".funcfolder": "apps/orders\n"}, "apps/orders/notes libs/prices/notes")
     assert {name: path.read_text() for name, path in whole.files.items()} == expected
     assert whole.linked == [PRICES]

@@ -120,4 +120,4 @@ def test_the_platform_is_added_as_the_client_was(tool, file, origin, command, so
     monkeypatch.setattr(env, "distribution", lambda name: PathDistribution(tmp_path))
     recorded = {"direct_url.json": json.dumps(origin)} if origin else {}
     written(tmp_path, {"INSTALLER": f"{tool}\n"}, file, recorded)
-    assert env.platform_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"
+    assert env.platform_install_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kn_lambda.git import commit_of
-from kn_lambda.project_files import contents_of, files_of, pack
+from kn_lambda.project_files import collect_contents, list_files, pack
 from tests.automation.tables import cases
 from tests.kn_lambda.world import NODEJS, PYTHON, git, handlers, refused, tree, written
 
@@ -52,11 +52,12 @@ OF_TOOLS = tree(ignoring("node_modules/", ".venv", "__pycache__"), ".venv/pyvenv
 )
 def test_ignored_files_are_left_out_and_named(files, sent, left_out, project):
     names = left_out.split()
-    found = contents_of(written(project, PARSER, files, sent, *(one for one in names if one[-1] != "/")))
+    found = collect_contents(written(project, PARSER, files, sent, *(one for one in names if one[-1] != "/")))
     assert {path for path in found.files if not path.endswith("ignore")} == {"parser.py", *sent.split()}
     assert found.left_out == names
     assert (
-        found.told == f"excluded: {', '.join(names)} (to include a file, add the line !NAME to .funcignore)"
+        found.notices
+        == f"excluded: {', '.join(names)} (to include a file, add the line !NAME to .funcignore)"
     )
 
 
@@ -82,14 +83,14 @@ VERSIONS = PARSER | {".python-version": "3.13", "app/.nvmrc": "24", "out/.nvmrc"
 )
 def test_needed_files_are_sent_although_git_ignores_them(files, empty, ignored, handler, left_out, project):
     written(project, files, empty, ignoring(*ignored.split()))
-    assert contents_of(project, handler).left_out == left_out.split()
+    assert collect_contents(project, handler).left_out == left_out.split()
 
 
 def test_a_folder_that_is_ignored_is_sent_if_it_is_asked_for(project):
     written(project, ignoring("build/*", "*.pem"))
     folder = written(project / "build", PARSER, "a.pem keys/a", ignoring("keys/"))
-    assert files_of(folder).keys() - {"a.pem"} == {".gitignore", "parser.py"}
-    assert files_of(folder / "parser.py").keys() == {"parser.py"}
+    assert list_files(folder).keys() - {"a.pem"} == {".gitignore", "parser.py"}
+    assert list_files(folder / "parser.py").keys() == {"parser.py"}
 
 
 def test_a_repository_and_one_inside_of_it_say_what_counts_in_their_folders(repository):
@@ -97,7 +98,7 @@ def test_a_repository_and_one_inside_of_it_say_what_counts_in_their_folders(repo
     folder = written(repository / "fn", PARSER, "a.pem b.pem notes local.json sub/local.json")
     git(repository, "add", "--force", "fn/b.pem")
     git(written(folder / "lib", ignoring("key"), "key x"), "init")
-    assert contents_of(folder).left_out == ["a.pem", "lib/key", "local.json", "notes"]
+    assert collect_contents(folder).left_out == ["a.pem", "lib/key", "local.json", "notes"]
 
 
 @cases(
@@ -109,7 +110,7 @@ def test_the_patterns_above_a_folder_count_anyway(variable, value, place, folder
     written(repository, ignoring("*.pem"), handlers("fn/parser.py"), "fn/a.pem")
     monkeypatch.setenv(variable, value.format(repository))
     monkeypatch.chdir(place)
-    assert contents_of(Path(folder)).left_out == ["a.pem"]
+    assert collect_contents(Path(folder)).left_out == ["a.pem"]
 
 
 def test_a_folder_that_looks_like_a_repository_has_git_run_nothing(repository):
@@ -117,7 +118,7 @@ def test_a_folder_that_looks_like_a_repository_has_git_run_nothing(repository):
     git(repository, "init", "--bare", written(folder, PARSER))
     for name, value in {"bare": "false", "worktree": folder, "fsmonitor": f"touch '{ran}'; false"}.items():
         git(repository, "config", "-f", folder / "config", f"core.{name}", value)
-    assert "parser.py" in contents_of(folder).files
+    assert "parser.py" in collect_contents(folder).files
     assert (commit_of(Namespace(folder=str(folder), image=None)), ran.exists()) == ({}, False)
 
 
@@ -142,7 +143,7 @@ def test_a_folder_that_cannot_be_sent_says_why(files, links, said, here):
     for name, target in links.items():
         (here / name).symlink_to(target)
     with refused(said):
-        files_of(here)
+        list_files(here)
 
 
 @cases(
@@ -157,7 +158,7 @@ def test_a_folder_that_cannot_be_sent_says_why(files, links, said, here):
 )
 def test_a_folder_of_functions_is_none_itself(files, named, here):
     with refused(f"function folders: {named}; specify one") as error:
-        files_of(written(here, files))
+        list_files(written(here, files))
     assert error.value.hint == f"deploy {here}/{named.partition(',')[0]}"
 
 
@@ -177,16 +178,16 @@ IMPORT = dict.fromkeys(("tests/test_it.py", "tools/main.py"), "from orders impor
     tests_and_tools=(IMPORT | handlers("orders.py e2e/run.py"), ""),
 )
 def test_one_function_with_folders_is_sent_as_a_whole(files, handler, here):
-    assert files_of(written(here, files), handler).keys() == files.keys()
+    assert list_files(written(here, files), handler).keys() == files.keys()
 
 
 def test_an_archive_has_no_files_of_tools_and_the_same_bytes_whenever_they_were_written(here, home):
     written(here, "parser.py data/ä.csv run.sh .git/config __pycache__/parser.pyc .venv/pyvenv.cfg")
     (here / ".venv" / "python").symlink_to("nowhere")
     (here / "run.sh").chmod(0o755)
-    first = pack(files_of(here), home / "a")
+    first = pack(list_files(here), home / "a")
     os.utime(here / "parser.py", (1, 1))
-    assert pack(files_of(here), home / "b") == first
+    assert pack(list_files(here), home / "b") == first
     with tarfile.open(home / "a") as archive:
         modes = [(member.name, member.mode) for member in archive]
     assert modes == [("data/ä.csv", 0o644), ("parser.py", 0o644), ("run.sh", 0o755)]
@@ -194,7 +195,7 @@ def test_an_archive_has_no_files_of_tools_and_the_same_bytes_whenever_they_were_
 
 def test_a_file_that_was_there_for_a_moment_is_left_out(here, monkeypatch):
     monkeypatch.setattr(type(here), "rglob", lambda self, pattern: [here / "parser.py", here / "4913"])
-    assert [*files_of(written(here, PARSER))] == ["parser.py"]
+    assert [*list_files(written(here, PARSER))] == ["parser.py"]
 
 
 @pytest.fixture
@@ -209,11 +210,11 @@ def orders(repository):
 @cases(git=os.environ["PATH"], no_git="")
 def test_a_link_to_a_folder_of_the_repository_is_followed_by_the_same_rules(path, orders, monkeypatch):
     monkeypatch.setenv("PATH", path)
-    found = contents_of(orders)
+    found = collect_contents(orders)
     assert [*found.files] == ["main.py", "tea/prices.py"]
     assert (found.linked, found.left_out) == (["tea"], ["tea/.env", "tea/data/"])
     written(orders.parent, ignoring("orders/tea"))
-    assert [*files_of(orders)] == ["main.py"]
+    assert [*list_files(orders)] == ["main.py"]
 
 
 @cases(
@@ -232,10 +233,10 @@ def test_a_link_that_leaves_the_project_or_leads_around_itself_is_only_named(tar
     if not in_git:
         shutil.rmtree(top / ".git")
         (orders / "tea").unlink()
-    found = contents_of(orders)
+    found = collect_contents(orders)
     assert found.files.keys() - {"main.py", "tea/prices.py"} == (set() if foreign else {"there"})
     assert found.foreign == foreign.split()
-    assert not foreign or f"excluded: {foreign} (links are followed only within the same Git" in found.told
+    assert not foreign or f"excluded: {foreign} (links are followed only within the same Git" in found.notices
 
 
 BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "5"}}'
@@ -253,8 +254,10 @@ def test_a_build_that_is_older_than_its_sources_is_told(changed, package, is_tol
     written(here, files)
     for name in files:
         os.utime(name, (2000, 2000) if name == changed else (1000, 1000))
-    assert ("dist/ is older than src/index.ts: run `npm run build`" in contents_of(here).told) is is_told
-    assert "older" not in contents_of(written(here, {".funcignore": "dist/\n"})).told
+    assert (
+        "dist/ is older than src/index.ts: run `npm run build`" in collect_contents(here).notices
+    ) is is_told
+    assert "older" not in collect_contents(written(here, {".funcignore": "dist/\n"})).notices
 
 
 DURABLE = "from aws_durable_execution_sdk_python import durable_execution as d\n@d\ndef handler(e, c): ...\n"
@@ -274,4 +277,4 @@ MODULE = "import { withDurableExecution } from '@aws/durable-execution-sdk-js';\
     ({"main.js": NODEJS}, "", ""),
 )
 def test_the_handlers_file_tells_whether_a_function_is_durable(files, handler, found, here):
-    assert contents_of(written(here, files), handler).durable == found
+    assert collect_contents(written(here, files), handler).durable == found

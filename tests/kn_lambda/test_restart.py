@@ -13,7 +13,7 @@ from automation.function_stacks.function_list import summary
 from automation.functions.description import describe
 from automation.functions.texts import secret_set_command
 from kn_lambda.commands import missing_secrets
-from kn_lambda.commands.secret import secret_of
+from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import Exit
 from tests.automation import worlds
 from tests.automation.functions.rollouts import run
@@ -213,7 +213,7 @@ def test_a_rollout_that_lacks_a_secret_names_the_command(kubelet_message, platfo
     ("shop/hello", SECRET, "tls.key", ""),
 )
 def test_the_command_is_named_only_if_it_writes_that_key(name, secret, key, expected):
-    assert secret_set_command(name, secret or secret_of(name), key) == expected
+    assert secret_set_command(name, secret or function_secret_name(name), key) == expected
 
 
 @cases(

@@ -8,7 +8,7 @@ import pytest
 
 from kn_lambda.errors import Exit
 from kn_lambda.output import Output
-from kn_lambda.run_texts import lines_of
+from kn_lambda.run_texts import format_run
 from tests.automation.tables import cases
 from tests.kn_lambda.world import Like, answer, handlers, page, saying, written
 
@@ -73,7 +73,7 @@ def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
 def test_a_job_without_a_pod_says_why(fields, told):
     job = run(1, kind="job", event={"type": "job.start", "id": "e-1", "source": "shop"}, lines=[], **fields)
     job["error"]["message"] = ""
-    assert "\n".join(lines_of(job, Output())) == Like(f"shop/prices, revision 2: {told}")
+    assert "\n".join(format_run(job, Output())) == Like(f"shop/prices, revision 2: {told}")
 
 
 OUTCOMES = """11111111  invocation at 00:00:01: succeeded

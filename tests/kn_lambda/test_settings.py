@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from kn_lambda.errors import Exit
-from kn_lambda.local_platforms import Addresses, found_everywhere, note
-from kn_lambda.settings import config_file, find, read_config, state_folder
+from kn_lambda.local_platforms import Addresses, advertise, register
+from kn_lambda.settings import config_file, read_config, resolve_settings, state_folder
 from tests.automation.tables import cases
 from tests.kn_lambda.world import left_by_a_platform, refused, saying, written
 
@@ -26,12 +26,12 @@ def no_variables(server, monkeypatch):
 
 
 def found(folder="project/hello", **flags):
-    return find(flags, os.environ, Path.home() / folder)
+    return resolve_settings(flags, os.environ, Path.home() / folder)
 
 
 def started(data, api=API):
     """Leave what a platform leaves that this user started."""
-    note(left_by_a_platform(data, URL, api), Addresses(URL, api), state_folder(os.environ))
+    register(left_by_a_platform(data, URL, api), Addresses(URL, api), state_folder(os.environ))
 
 
 def test_flags_win_over_variables_and_these_over_contexts(cli, monkeypatch):
@@ -69,7 +69,7 @@ def test_a_token_comes_by_the_standard_input_goes_to_one_context_and_is_private(
 def test_the_folder_that_a_command_runs_in_configures_nothing(variable, value, here, monkeypatch):
     written(here, {".config/kn-lambda/config.yaml": f"{{current: a, contexts: {{a: {{server: '{URL}'}}}}}}"})
     monkeypatch.setenv(variable, value)
-    assert find({}, os.environ, here).server == ""
+    assert resolve_settings({}, os.environ, here).server == ""
 
 
 @cases("[", "contexts: 3", "- a")
@@ -90,7 +90,7 @@ def test_a_platform_is_found_that_was_started_around_or_is_the_programs_own(data
 
 def test_a_platform_of_any_checkout_is_found_while_it_runs(home):
     data = left_by_a_platform(home / "elsewhere/.local/run", URL, API)
-    with found_everywhere(data.parent, state_folder(os.environ)):
+    with advertise(data.parent, state_folder(os.environ)):
         assert found().server == URL
     assert found().server == ""
 

@@ -17,8 +17,8 @@ import pytest
 
 from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError
-from kn_lambda.flags import parser
-from kn_lambda.main import _command, main
+from kn_lambda.flags import build_parser
+from kn_lambda.main import _resolve_command, main
 from tests.automation import tables
 from tests.servers import answering
 
@@ -179,8 +179,8 @@ class Ended(NamedTuple):
 
 def parsed(line):
     """Return the arguments of a command line, without `kn-lambda`, as the real parser takes them."""
-    command, rest = _command(shlex.split(line, comments=True))
-    return command == "env" or "--help" in rest or parser(command).parse_intermixed_args(rest)
+    command, rest = _resolve_command(shlex.split(line, comments=True))
+    return command == "env" or "--help" in rest or build_parser(command).parse_intermixed_args(rest)
 
 
 def entered(line, capsys, keys=b"", *, is_terminal=False):

@@ -11,7 +11,7 @@ import pytest
 
 from emulator.addresses import CONTEXT_BUCKET, Addresses
 from emulator.images import ImageConfig, ImageStore
-from kn_lambda.settings import find
+from kn_lambda.settings import resolve_settings
 from local import commands, stack, unused_images
 from local.api_tokens import named_tokens, tokens_file
 from local.processes import Session, StartFailed
@@ -50,7 +50,10 @@ def test_its_user_finds_the_platform_without_a_configuration(here, tmp_path, mon
     tokens_file(here)
     commands._note(here)
     here.save()
-    assert (find({}, os.environ, tmp_path).server, Addresses.load(Path(here.data))) == (here.service, here)
+    assert (resolve_settings({}, os.environ, tmp_path).server, Addresses.load(Path(here.data))) == (
+        here.service,
+        here,
+    )
 
 
 def test_the_service_gets_nothing_of_the_users_own_environment_but_what_programs_need(here, monkeypatch):

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from rich.console import Console
 from rich.text import Text
 
-from kn_lambda.flags import parser
+from kn_lambda.flags import build_parser
 from local import commands
 from local.deploy import missing
 from local.progress import Phase, Timeline, phase_table, renderer, visible
@@ -116,4 +116,4 @@ def test_all_addresses_are_shown_and_every_command_to_copy_is_one_that_there_is(
     for program, word, *rest in (shlex.split(part) for _, line in steps for part in line.split(" && ")):
         if (program, word) != ("cat", f"{here.data}/api-token"):
             assert program.endswith("kn-lambda")
-            assert word == "--help" or parser(word).parse_args(rest)
+            assert word == "--help" or build_parser(word).parse_args(rest)

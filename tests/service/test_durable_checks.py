@@ -12,9 +12,9 @@ import pytest
 
 from automation.durable.runs import DurableRuns
 from kn_lambda.client import Service
-from kn_lambda.commands.runs_check import suggest_check, tell_waiting
+from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.output import Output
-from kn_lambda.settings import find
+from kn_lambda.settings import resolve_settings
 from tests.automation.durable.shop import Shop, newer, renamed
 from tests.automation.tables import cases
 
@@ -107,9 +107,9 @@ def test_a_plan_with_runs_that_wait_suggests_a_check(about, image, said, capsys)
 async def test_a_deployment_says_that_runs_end_where_they_began(shop, capsys):
     shop.begin(a1={})
 
-    service = Service(find({}, os.environ, Path()))
+    service = Service(resolve_settings({}, os.environ, Path()))
     for revision in (1, 2):
-        await asyncio.to_thread(tell_waiting, service, "acme/f", revision, Output())
+        await asyncio.to_thread(print_waiting_runs, service, "acme/f", revision, Output())
 
     assert capsys.readouterr().err == (
         "1 run is waiting on an earlier revision and will finish there\n"

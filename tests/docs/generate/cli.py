@@ -62,7 +62,7 @@ def render() -> str:
         if name == "env":
             blocks += [heading, *_env_blocks()]
         elif function:
-            usage = flags.parser(name).usage or ""
+            usage = flags.build_parser(name).usage or ""
             actions = _declared_actions(flags.FLAGS.get(name, ()))
             blocks += [heading, *_command_blocks(summary, usage, aliases, actions), *_example_blocks(name)]
         else:

@@ -62,9 +62,9 @@ async def lose_and_restore(functions, session, client):
 
     token = (session.data / "api-token").read_text().strip()
     with Service(Settings(server=session.addresses.service, token=token)) as service:
-        planned = await asyncio.to_thread(restoration.plans, service)
-        done = await asyncio.to_thread(lambda: list(restoration.carry_out(service, planned)))
-        again = await asyncio.to_thread(restoration.plans, service)
+        planned = await asyncio.to_thread(restoration.load_plans, service)
+        done = await asyncio.to_thread(lambda: list(restoration.run_plans(service, planned)))
+        again = await asyncio.to_thread(restoration.load_plans, service)
     assert [one["action"] for one in (*planned, *done, *again)] == ["heal"] * 2 + ["none"] * 4
     revisions = [(await client.function(THIRD_PARTY, one.id))["revision"] for one in functions]
     assert sorted(revisions) == [1, 2], "one was built again"
