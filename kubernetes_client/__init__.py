@@ -1,1 +1,1 @@
-"""A client for Kubernetes' REST protocol: kubeconfigs, connections, requests and retries. Knows no kinds."""
+"""A generic Kubernetes REST client: kubeconfigs, connections, requests and retries."""

@@ -24,7 +24,7 @@ Headers = tuple[tuple[str, str], ...]
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 """The folder with a pod's token, its namespace and the cluster's certificate authority."""
 
-TOKEN_LIFE_SECONDS = 60.0
+TOKEN_CACHE_SECONDS = 60.0
 """Seconds that a token is used before it is read again, from its file or from the `kubernetes` package.
 
 Both have a new token minutes before the old one expires.
@@ -49,7 +49,7 @@ class Source:
         """Return the kubeconfig's text. Empty: there is none, and the in-cluster account is used."""
         if is_content(self.kubeconfig):
             return self.kubeconfig
-        documents = [text for text in map(_text, self.paths()) if text is not None]
+        documents = [text for text in map(_read_file, self.paths()) if text is not None]
         if self.kubeconfig and not documents:
             raise ConfigError(
                 f"kubeconfig {self.kubeconfig!r} is neither a file nor a valid kubeconfig; specify a path "
@@ -86,7 +86,7 @@ class Connection:
     authorization: Callable[[], str | None] = field(default=lambda: None)
 
 
-def _text(path: Path) -> str | None:
+def _read_file(path: Path) -> str | None:
     """Return a file's text, or None if there is no such file."""
     try:
         return path.read_text("utf-8")
@@ -124,8 +124,8 @@ def active_cluster(source: Source) -> dict[str, Any] | None:
     if not text:
         return None
     merged = _merge(text)
-    context = _named(merged, "contexts", source.context or merged.get("current-context")) or {}
-    return _named(merged, "clusters", source.cluster or context.get("context", {}).get("cluster"))
+    context = _find_entry(merged, "contexts", source.context or merged.get("current-context")) or {}
+    return _find_entry(merged, "clusters", source.cluster or context.get("context", {}).get("cluster"))
 
 
 def _merge(text: str) -> dict[str, Any]:
@@ -154,7 +154,7 @@ def _documents(text: str) -> list[dict[str, Any] | None]:
         raise ConfigError(f"the kubeconfig is neither YAML nor JSON: {error}") from error
 
 
-def _named(config: dict[str, Any], section: str, name: str | None) -> dict[str, Any] | None:
+def _find_entry(config: dict[str, Any], section: str, name: str | None) -> dict[str, Any] | None:
     """Return an entry of a section by name: a whole context, or the `cluster` part of a cluster."""
     for entry in config.get(section, []):
         if entry.get("name") == name:
@@ -180,7 +180,7 @@ def _from_kubeconfig(source: Source) -> Connection:
             # The package has a parameter for the context, but none for the cluster.
             loader._cluster = loader._config["clusters"].get_with_name(source.cluster)["cluster"]
         user = loader._user.value if loader._user else {}
-        _require_served(user)
+        _require_supported_auth(user)
         configuration = Configuration()
         loader.load_and_set(configuration)
         proxy = proxy_for(configuration.host, loader._cluster.safe_get("proxy-url"))
@@ -191,7 +191,7 @@ def _from_kubeconfig(source: Source) -> Connection:
     return replace(_connection(configuration, namespace), proxy=proxy, impersonation=acting_as)
 
 
-def _require_served(user: Mapping[str, Any]) -> None:
+def _require_supported_auth(user: Mapping[str, Any]) -> None:
     """Raise ValueError for an auth provider that the package would silently ignore."""
     provider = (user.get("auth-provider") or {}).get("name")
     if provider not in (None, "gcp", "oidc"):
@@ -244,21 +244,21 @@ def _in_cluster(folder: Path | None = None) -> Connection:
 class RotatingHeader:
     """An Authorization header that changes over time.
 
-    `ask` returns the current header, or None. Only one thread calls it at a time.
+    `fetch` returns the current header, or None. Only one thread calls it at a time.
     """
 
-    def __init__(self, ask: Callable[[], str | None], life_seconds: float = TOKEN_LIFE_SECONDS) -> None:
-        self._ask = ask
-        self._life = life_seconds
+    def __init__(self, fetch: Callable[[], str | None], life_seconds: float = TOKEN_CACHE_SECONDS) -> None:
+        self._fetch = fetch
+        self._ttl = life_seconds
         self._lock = threading.Lock()
         self._value: str | None = None
-        self._asked_at = float("-inf")
+        self._fetched_at = float("-inf")
 
     def __call__(self) -> str | None:
         """Return the header. It is read again once the cached one has expired."""
         with self._lock:
-            if time.monotonic() - self._asked_at > self._life:
-                self._value, self._asked_at = self._ask(), time.monotonic()
+            if time.monotonic() - self._fetched_at > self._ttl:
+                self._value, self._fetched_at = self._fetch(), time.monotonic()
             return self._value
 
 

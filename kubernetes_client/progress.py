@@ -23,13 +23,13 @@ def receiving(listener: Callable[[str], None]) -> Iterator[None]:
     """Receive the messages that this thread reports inside the block. Repeated ones are received once."""
     last = ""
 
-    def once(text: str) -> None:
+    def deduplicate(text: str) -> None:
         nonlocal last
         if text and text != last:
             last = text
             listener(text)
 
-    token = _listener.set(once)
+    token = _listener.set(deduplicate)
     try:
         yield
     finally:

@@ -4,19 +4,19 @@ import ipaddress
 from urllib.parse import urlsplit
 from urllib.request import getproxies_environment
 
-_NEVER = "localhost,127.0.0.0/8,::1"
+_LOOPBACK_HOSTS = "localhost,127.0.0.0/8,::1"
 """Hosts that never use a proxy from the environment."""
 
 
-def proxy_for(url: str, given: str | None) -> str | None:
+def proxy_for(url: str, proxy_url: str | None) -> str | None:
     """Return the proxy for the URL, or None for a direct connection.
 
-    `given` is the kubeconfig's `proxy-url`. It takes precedence over the environment. Raises ValueError for a
-    proxy that is not supported.
+    `proxy_url` comes from the kubeconfig, and takes precedence over the environment. Raises ValueError for an
+    unsupported proxy.
     """
-    around = getproxies_environment()
-    proxy = given or around.get(urlsplit(url).scheme)
-    if not given and _is_left_out(url, f"{_NEVER},{around.get('no', '')}"):
+    env_proxies = getproxies_environment()
+    proxy = proxy_url or env_proxies.get(urlsplit(url).scheme)
+    if not proxy_url and _matches_no_proxy(url, f"{_LOOPBACK_HOSTS},{env_proxies.get('no', '')}"):
         return None
     if proxy and urlsplit(proxy).scheme not in ("http", "https"):
         raise ValueError(
@@ -26,22 +26,24 @@ def proxy_for(url: str, given: str | None) -> str | None:
     return proxy or None
 
 
-def _is_left_out(url: str, rules: str) -> bool:
-    """Return whether a host is in a list of names, domains and networks, as kubectl reads NO_PROXY.
+def _matches_no_proxy(url: str, rules: str) -> bool:
+    """Return whether a host matches a NO_PROXY list of names, domains and networks, as in kubectl.
 
-    The Kubernetes client has the same, but is not in the service's image.
+    The `kubernetes` package implements this too, but it is not in the control plane's image.
     """
     parts = urlsplit(url)
-    host, place = (parts.hostname or "").lower(), parts.netloc.lower()
-    for rule in filter(None, (each.strip().lower() for each in rules.split(","))):
+    host, netloc = (parts.hostname or "").lower(), parts.netloc.lower()
+    for rule in filter(None, (entry.strip().lower() for entry in rules.split(","))):
         name = rule.lstrip(".")
-        named = any(each == name or each.endswith(f".{name}") for each in (host, place))
-        if rule == "*" or named or _is_within(host, rule):
+        matches_name = any(
+            candidate == name or candidate.endswith(f".{name}") for candidate in (host, netloc)
+        )
+        if rule == "*" or matches_name or _is_in_network(host, rule):
             return True
     return not host
 
 
-def _is_within(host: str, network: str) -> bool:
+def _is_in_network(host: str, network: str) -> bool:
     try:
         return ipaddress.ip_address(host) in ipaddress.ip_network(network, strict=False)
     except ValueError:

@@ -1,13 +1,13 @@
-"""Decides when a request is sent again, and how long it may take.
+"""The retry and timeout policy for API server requests.
 
-- 429 (and 503 with Retry-After) means that the server did nothing: every request may be repeated. The same
-  holds for a create's 409 that is about another object, and for a webhook that did not answer (`rest`):
-  webhooks are asked before anything is stored.
-- A server that takes no connections got no request. One that answered a moment ago is being restarted.
-- After other server errors and broken connections the request may have taken effect. Reads are repeated.
-  Writes are repeated only if the server asks for it and a repeat does no harm, so creates are not.
+- After a 429, or a 503 with Retry-After, the server did nothing, so any request can be retried. The same
+  applies to a create's 409 about another object, and to a webhook that did not respond, because webhooks run
+  before anything is stored.
+- A server that refuses connections received no request. If it responded recently, it is restarting.
+- After other server errors and broken connections, the request may have taken effect. Reads are retried.
+  Writes are retried only if the server asks for it and they are idempotent, which excludes creates.
 
-Whoever waits for the call is told what it waits for.
+The reason for each wait is reported through `progress`.
 """
 
 import random
@@ -19,13 +19,13 @@ from urllib3.exceptions import TimeoutError as ReadTimeout
 
 from kubernetes_client import progress
 
-AWAY_SECONDS = 60.0
-"""Seconds that one call keeps trying while the server did nothing, or is away since its last answer."""
+MAX_UNAVAILABLE_SECONDS = 60.0
+"""How long a request is retried while the server rejects it without effect, or is unavailable."""
 
 READ_RETRIES = 3
 _SERVER_ERRORS = frozenset((500, 502, 503, 504))
-_LONGEST_PAUSE = 10.0
-_REFUSED_PAUSE = 0.5
+_MAX_BACKOFF_SECONDS = 10.0
+_RECONNECT_DELAY_SECONDS = 0.5
 
 
 class Retries:
@@ -33,82 +33,82 @@ class Retries:
 
     def __init__(self, method: str) -> None:
         self._method = method
-        self._deadline = time.monotonic() + AWAY_SECONDS
+        self._deadline = time.monotonic() + MAX_UNAVAILABLE_SECONDS
         self._attempt = 0
         self._broken = False
 
-    def after_break(self, error: Exception, answered_at: float) -> bool:
-        """Return whether to send the request again after its connection broke, and wait until then.
+    def after_connection_error(self, error: Exception, last_response_at: float) -> bool:
+        """Return whether to retry after a connection error, and wait before the retry.
 
-        That is done once, if a repeat cannot do harm; again and again if the server takes no connections for
-        a moment. `answered_at` is the time of its last answer.
+        An idempotent request is retried once. A refused connection is retried repeatedly if the server
+        responded recently.
         """
         if isinstance(error, NewConnectionError):
-            if time.monotonic() > answered_at + AWAY_SECONDS:
+            if time.monotonic() > last_response_at + MAX_UNAVAILABLE_SECONDS:
                 return False
             progress.report("the API server is not accepting connections; retrying")
-            time.sleep(_REFUSED_PAUSE)
+            time.sleep(_RECONNECT_DELAY_SECONDS)
             return True
-        repeated, self._broken = self._broken, True
-        return self._method != "POST" and not repeated and not isinstance(error, ReadTimeout)
+        already_retried, self._broken = self._broken, True
+        return self._method != "POST" and not already_retried and not isinstance(error, ReadTimeout)
 
-    def after_refusal(self, status: int, headers: Mapping[str, str], why: str = "") -> bool:
-        """Wait until the request may be sent again, because of `why`. Return False if it may not."""
-        seconds = pause(self._method, status, headers, self._attempt)
+    def after_error_response(self, status: int, headers: Mapping[str, str], reason: str = "") -> bool:
+        """Wait before retrying an error response. Return False if it must not be retried."""
+        seconds = retry_delay(self._method, status, headers, self._attempt)
         if seconds is None or time.monotonic() + seconds > self._deadline:
             return False
-        if why:
-            progress.report(f"retrying: {why}")
+        if reason:
+            progress.report(f"retrying: {reason}")
         time.sleep(seconds)
         self._attempt += 1
         self._broken = False
         return True
 
 
-def pause(method: str, status: int, headers: Mapping[str, str], attempt: int) -> float | None:
-    """Return the seconds to wait before a request is repeated, or None if it must not be.
+def retry_delay(method: str, status: int, headers: Mapping[str, str], attempt: int) -> float | None:
+    """Return the seconds to wait before a retry, or None if the request must not be retried.
 
-    `status` is that of the response; `attempt` counts from 0.
+    `status` is that of the response. `attempt` counts from 0.
     """
-    told = headers.get("Retry-After", "")
-    backoff = min(0.1 * 2**attempt, _LONGEST_PAUSE)
-    if status == 429 or (status == 503 and told):
-        return _spread(told, backoff)
+    retry_after = headers.get("Retry-After", "")
+    backoff = min(0.1 * 2**attempt, _MAX_BACKOFF_SECONDS)
+    if status == 429 or (status == 503 and retry_after):
+        return _with_jitter(retry_after, backoff)
     if status not in _SERVER_ERRORS or method == "POST":
         return None
-    if told or (method == "GET" and attempt < READ_RETRIES):
-        return _spread(told, backoff)
+    if retry_after or (method == "GET" and attempt < READ_RETRIES):
+        return _with_jitter(retry_after, backoff)
     return None
 
 
-def _spread(told: str, backoff: float) -> float:
+def _with_jitter(retry_after: str, backoff: float) -> float:
     """Return the server's Retry-After, else the backoff, plus up to a quarter of the backoff."""
-    base = float(told) if told.isdigit() else backoff
+    base = float(retry_after) if retry_after.isdigit() else backoff
     return base + random.uniform(0, 0.25 * backoff)  # noqa: S311 (spreads retries, guards nothing)
 
 
-class Patience:
-    """Chooses the read timeout: a shorter one right after a request that was not answered.
+class AdaptiveTimeout:
+    """Chooses the read timeout, which is reduced right after a request times out.
 
-    A server that hangs then costs one long wait for each thread, not one for each request. Thread-safe,
-    because its one field is read and written whole.
+    A hanging server then costs one long wait per thread instead of one per request. The class is thread-safe,
+    because its only mutable field is replaced atomically.
     """
 
-    def __init__(self, seconds: float, doubtful_seconds: float, memory_seconds: float) -> None:
+    def __init__(self, seconds: float, reduced_seconds: float, reduced_for_seconds: float) -> None:
         self._seconds = seconds
-        self._doubtful = min(doubtful_seconds, seconds)
-        self._memory = memory_seconds
-        self._doubted_at = float("-inf")
+        self._reduced_seconds = min(reduced_seconds, seconds)
+        self._reduced_for_seconds = reduced_for_seconds
+        self._timed_out_at = float("-inf")
 
     def seconds(self) -> float:
         """Return the read timeout of the next request."""
-        doubted = time.monotonic() - self._doubted_at < self._memory
-        return self._doubtful if doubted else self._seconds
+        is_reduced = time.monotonic() - self._timed_out_at < self._reduced_for_seconds
+        return self._reduced_seconds if is_reduced else self._seconds
 
-    def answered(self) -> None:
+    def record_response(self) -> None:
         """Record that a response arrived."""
-        self._doubted_at = float("-inf")
+        self._timed_out_at = float("-inf")
 
-    def timed_out(self) -> None:
+    def record_timeout(self) -> None:
         """Record that a response did not arrive in time."""
-        self._doubted_at = time.monotonic()
+        self._timed_out_at = time.monotonic()

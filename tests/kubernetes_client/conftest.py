@@ -34,7 +34,7 @@ def client(server):
 def hanging(server, monkeypatch, seconds=0.4, doubtful=0.1):
     """Let the server answer nothing until the returned event is set."""
     monkeypatch.setattr("kubernetes_client.transport.READ_TIMEOUT_SECONDS", seconds)
-    monkeypatch.setattr("kubernetes_client.transport.DOUBTFUL_SECONDS", doubtful)
+    monkeypatch.setattr("kubernetes_client.transport.REDUCED_TIMEOUT_SECONDS", doubtful)
     going = threading.Event()
 
     def answer(request):
