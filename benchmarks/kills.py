@@ -20,7 +20,7 @@ import aiohttp
 
 from benchmarks.main import THIRD_PARTY, Bench
 from emulator.addresses import Addresses
-from local.deploy import THIRD_PARTY as BUILDER
+from local.deploy import TENANT as BUILDER
 from local.processes import Session
 
 FUNCTIONS: Final = 16

@@ -29,7 +29,7 @@ from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
 from components import naming
 from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
 from emulator.ports import Ports
-from local.deploy import THIRD_PARTY
+from local.deploy import TENANT
 from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
 from service.settings import read
@@ -192,7 +192,7 @@ async def _measure_replica(bench: Bench, counter: RequestCounter) -> Measured:
 def _copy_functions(addresses: Addresses, numbers: range) -> None:
     """Create functions whose stacks are copies of the template's and refer to its objects."""
     stacks = addresses.buckets / CONTEXT_BUCKET / STATES / ".pulumi" / "stacks"
-    template = naming.stack_name(THIRD_PARTY, _TEMPLATE)
+    template = naming.stack_name(TENANT, _TEMPLATE)
     (original,) = stacks.glob(f"*/{template}.json")
     checkpoint = json.loads(original.read_text())
     (outputs,) = (

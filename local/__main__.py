@@ -22,15 +22,17 @@ def main() -> int:
     demo = commands.add_parser(
         "demo", help="deploy examples/ once, print the duration of each phase, and stop"
     )
-    for each in (run, demo):
-        each.add_argument(
+    for subparser in (run, demo):
+        subparser.add_argument(
             "--traces", metavar="URL", default="", help="OTLP/HTTP endpoint for spans (default: none)"
         )
     run.add_argument(
         "--fresh", action="store_true", help="delete the functions of earlier sessions before starting"
     )
-    one = commands.add_parser("deploy", help="deploy a folder to the running platform and invoke it")
-    one.add_argument("folder", type=Path, help="a function folder, such as examples/hello")
+    deploy_parser = commands.add_parser(
+        "deploy", help="deploy a folder to the running platform and invoke it"
+    )
+    deploy_parser.add_argument("folder", type=Path, help="a function folder, such as examples/hello")
     parser.add_argument("--work", type=Path, help="folder for data and build cache (default: .local)")
     arguments = parser.parse_args()
 
@@ -49,10 +51,10 @@ def main() -> int:
         with advertise(work, state_folder(os.environ)):
             return asyncio.run(commands_of.run(console, work, arguments.traces, fresh=arguments.fresh))
     except DeployFailed as error:
-        commands_of.failure(console, "failed", error)
+        commands_of.print_failure(console, "failed", error)
         return 1
     except ClientConnectorError:
-        commands_of.failure(console, "failed", commands_of.NOT_RUNNING)
+        commands_of.print_failure(console, "failed", commands_of.NOT_RUNNING)
         return 1
     except KeyboardInterrupt:
         return 130

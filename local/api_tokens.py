@@ -8,19 +8,19 @@ from emulator.addresses import Addresses
 from kn_lambda.local_platforms import LOCAL, TOKENS
 
 
-def tokens_file(addresses: Addresses, person: str = LOCAL) -> Path:
-    """Return the file with a person's API token, which the first call creates."""
-    path = Path(addresses.data) / TOKENS[person]
+def tokens_file(addresses: Addresses, user: str = LOCAL) -> Path:
+    """Return the file with a user's API token. The first call creates it."""
+    path = Path(addresses.data) / TOKENS[user]
     if not path.exists():
         path.touch(mode=0o600)
         path.write_text(f"{secrets.token_urlsafe(24)}\n")
     return path
 
 
-def named_tokens(addresses: Addresses) -> Path:
-    """Return the file with the tokens' names and permissions. Each has all permissions."""
+def write_token_list(addresses: Addresses) -> Path:
+    """Write the file with the tokens' names and permissions, and return its path."""
     path = Path(addresses.data) / "api-tokens"
-    tokens = {person: tokens_file(addresses, person).read_text().strip() for person in TOKENS}
+    tokens = {user: tokens_file(addresses, user).read_text().strip() for user in TOKENS}
     path.touch(mode=0o600)
     path.write_text("".join(f"{token} name={name} rights=deploy,approve\n" for name, token in tokens.items()))
     return path

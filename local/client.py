@@ -22,8 +22,8 @@ import aiohttp
 from emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 from kn_lambda.project_files import list_files
 
-THIRD_PARTY_LABEL = "build.notifi.network/third-party-id"
-PARSER_LABEL = "build.notifi.network/parser-id"
+TENANT_LABEL = "build.notifi.network/third-party-id"
+FUNCTION_LABEL = "build.notifi.network/parser-id"
 JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
 SERVICES = f"/apis/serving.knative.dev/v1/namespaces/{NAMESPACE}/services"
 TRIGGERS = f"/apis/eventing.knative.dev/v1/namespaces/{NAMESPACE}/triggers"
@@ -65,9 +65,9 @@ class Client:
         return body
 
     async def put_code(self, folder: Path, parser_id: str) -> int:
-        """Upload a folder below the parser's prefix, and delete files that no longer exist.
+        """Upload a folder to the function's prefix, and delete files that no longer exist.
 
-        Returns the number of files. Raises CommandError for a folder that is no function.
+        Returns the number of files. Raises CommandError if the folder is not a function.
         """
         bucket = f"{self.addresses.storage}/{SOURCE_BUCKET}"
         keys = {f"global/parser/{parser_id}/{path}": file for path, file in list_files(folder).items()}
@@ -108,26 +108,28 @@ class Client:
     async def api(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
         """Call the Kubernetes API. `path` is everything after the host."""
         headers = {"Authorization": f"Bearer {self._token}"}
-        answer = await self._request(method, self.addresses.api + path, json=body, headers=headers)
-        parsed: dict[str, Any] = json.loads(answer)
+        content = await self._request(method, self.addresses.api + path, json=body, headers=headers)
+        parsed: dict[str, Any] = json.loads(content)
         return parsed
 
     async def function(self, third_party_id: str, parser_id: str) -> dict[str, Any]:
-        """Return what the automation service says of a function; empty if there is none."""
+        """Return a function's record from the control plane; empty if it does not exist."""
         assert self._http is not None
         token = (Path(self.addresses.data) / "api-token").read_text().strip()
         url = f"{self.addresses.service}/functions/{third_party_id}/{parser_id}"
         async with self._http.get(url, headers={"Authorization": f"Bearer {token}"}) as response:
-            answer: dict[str, Any] = await response.json()
+            body: dict[str, Any] = await response.json()
         if response.status not in (200, 404):
-            raise ClientError(f"GET {url} returned {response.status}: {answer}")
-        return answer if response.status == 200 else {}
+            raise ClientError(f"GET {url} returned {response.status}: {body}")
+        return body if response.status == 200 else {}
 
     async def is_building(self) -> bool:
-        """Return whether a build runs or waits."""
+        """Return whether any build is running or pending."""
         jobs = (await self.api("GET", f"{JOBS}?labelSelector={quote(_BUILDS)}"))["items"]
-        ends = ({one["type"] for one in job.get("status", {}).get("conditions", ())} for job in jobs)
-        return any(each.isdisjoint({"Complete", "Failed"}) for each in ends)
+        condition_types = (
+            {condition["type"] for condition in job.get("status", {}).get("conditions", ())} for job in jobs
+        )
+        return any(types.isdisjoint({"Complete", "Failed"}) for types in condition_types)
 
     async def watch(self, path: str, labels: str) -> AsyncIterator[tuple[str, dict[str, Any]]]:
         """Yield (event type, object) of a collection: first the existing objects, then each change.
@@ -146,31 +148,31 @@ class Client:
         raise ClientError(f"the watch of {path} ended; check that the platform is still running")
 
     async def dead_letters(self, parser_id: str, event_id: str = "") -> list[str]:
-        """Return the reasons for a parser's dead letters, latest last."""
+        """Return the reasons for a function's dead letters, oldest first."""
         letters = json.loads(await self._request("GET", f"{self.addresses.eventing}/dead-letters"))
         events = [letter["event"] for letter in letters]
         return [
-            _why(event)
+            _dead_letter_reason(event)
             for event in events
             if event.get("subject") == parser_id and event_id in ("", event["id"])
         ]
 
-    async def gone(self, path: str, labels: str) -> None:
-        """Return when no object of the collection has the labels any more."""
+    async def wait_until_deleted(self, path: str, labels: str) -> None:
+        """Wait until the collection has no objects with these labels."""
         while (await self.api("GET", f"{path}?labelSelector={quote(labels)}"))["items"]:
             await asyncio.sleep(0.02)
 
 
 def selector(third_party_id: str, parser_id: str) -> str:
     """Return the label selector for all objects of a function."""
-    return f"{THIRD_PARTY_LABEL}={third_party_id},{PARSER_LABEL}={parser_id}"
+    return f"{TENANT_LABEL}={third_party_id},{FUNCTION_LABEL}={parser_id}"
 
 
-def _why(event: Mapping[str, Any]) -> str:
+def _dead_letter_reason(event: Mapping[str, Any]) -> str:
     """Return a dead letter's reason: the response of its receiver."""
-    said = base64.b64decode(event.get("knativeerrordata", "")).decode(errors="replace")
+    message = base64.b64decode(event.get("knativeerrordata", "")).decode(errors="replace")
     # The message of the JSON response. It may be truncated or missing.
-    words = re.search(r'"(?:error|message)": ?("(?:[^"\\]|\\.)*")', said)
+    match = re.search(r'"(?:error|message)": ?("(?:[^"\\]|\\.)*")', message)
     with contextlib.suppress(ValueError):
-        said = json.loads(words[1], strict=False) if words else said
-    return f"{event['type']} failed with {event.get('knativeerrorcode', 'no response')}: {said}"
+        message = json.loads(match[1], strict=False) if match else message
+    return f"{event['type']} failed with {event.get('knativeerrorcode', 'no response')}: {message}"

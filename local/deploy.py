@@ -1,4 +1,4 @@
-"""Deploys, calls and deletes a function, and follows it by the platform's events."""
+"""Deploys, invokes and deletes a function, and tracks it through the platform's events."""
 
 import asyncio
 import json
@@ -13,20 +13,20 @@ from emulator.addresses import NAMESPACE, SOURCE_BUCKET
 from kn_lambda.errors import CommandError
 from kn_lambda.function_yaml import read_manifest
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
-from local.event_recorder import EventRecorder, Seen
+from local.event_recorder import EventRecorder, RecordedEvent
 from local.progress import Phase, Timeline
 
-PREFIX = "network.notifi.lambda."
-NEWER = "io.knative.lambda."
-THIRD_PARTY = "demo"
+LEGACY_TYPE_PREFIX = "network.notifi.lambda."
+TYPE_PREFIX = "io.knative.lambda."
+TENANT = "demo"
 
 # Timeouts in seconds, generous because a first build downloads packages.
-_LIMITS = {Phase.UPLOAD: 30, Phase.START: 60, Phase.BUILD: 600, Phase.ROLLOUT: 120}
-_DEFAULT_LIMIT = 60
+_TIMEOUTS = {Phase.UPLOAD: 30, Phase.START: 60, Phase.BUILD: 600, Phase.ROLLOUT: 120}
+_DEFAULT_TIMEOUT = 60
 _CORE_OBJECTS = [
     f"/api/v1/namespaces/{NAMESPACE}/{name}" for name in ("pods", "configmaps", "serviceaccounts")
 ]
-_LOOK_SECONDS = 1.0
+_POLL_SECONDS = 1.0
 """Interval in seconds for checking whether an event has become a dead letter."""
 
 
@@ -36,22 +36,22 @@ class DeployFailed(Exception):
 
 @dataclass(frozen=True)
 class Example:
-    """A folder with a parser, its test event, and the expected result."""
+    """A function folder with its test event and expected result."""
 
     folder: Path
     data: dict[str, Any]
     expected: dict[str, Any]
     spec: dict[str, Any] = field(default_factory=dict)
-    """How it runs, as function.yaml says; empty: by the defaults."""
+    """The `spec` of its function.yaml. Empty: use the defaults."""
 
     @property
     def parser_id(self) -> str:
-        """The parser's id: the folder's name."""
+        """The function's name, which is the folder's name."""
         return self.folder.name
 
     @property
     def is_compiled(self) -> bool:
-        """Whether its build compiles it."""
+        """Whether it is written in a compiled language."""
         return any(self.folder.glob("*.go"))
 
     @classmethod
@@ -77,17 +77,17 @@ class Example:
         return cls(folder, read("event.json"), read("expected.json"), spec)
 
 
-def missing(expected: Any, answer: Any, path: str = "answer") -> list[str]:
+def find_mismatches(expected: Any, actual: Any, path: str = "answer") -> list[str]:
     """Return the expected values that are missing or different in the result."""
     if isinstance(expected, dict):
-        if not isinstance(answer, dict):
-            return [f"{path} is {answer!r}, expected an object"]
+        if not isinstance(actual, dict):
+            return [f"{path} is {actual!r}, expected an object"]
         return [
             text
             for key, value in expected.items()
-            for text in missing(value, answer.get(key), f"{path}.{key}")
+            for text in find_mismatches(value, actual.get(key), f"{path}.{key}")
         ]
-    return [] if expected == answer else [f"{path} is {answer!r}, expected {expected!r}"]
+    return [] if expected == actual else [f"{path} is {actual!r}, expected {expected!r}"]
 
 
 class Deployment:
@@ -98,12 +98,12 @@ class Deployment:
     ) -> None:
         self.example = example
         self.timeline = Timeline(example.parser_id)
-        self.answer: Any = None
+        self.result: Any = None
         self._client = client
         self._recorder = recorder
         self._show = show
-        self._ids = {"third_party_id": THIRD_PARTY, "parser_id": example.parser_id}
-        self._labels = selector(THIRD_PARTY, example.parser_id)
+        self._ids = {"third_party_id": TENANT, "parser_id": example.parser_id}
+        self._labels = selector(TENANT, example.parser_id)
 
     @asynccontextmanager
     async def _phase(self, phase: Phase) -> AsyncIterator[list[str]]:
@@ -111,7 +111,7 @@ class Deployment:
         notes: list[str] = []
         self.timeline.begin(phase)
         self._show(self.timeline)
-        limit = _LIMITS.get(phase, _DEFAULT_LIMIT)
+        limit = _TIMEOUTS.get(phase, _DEFAULT_TIMEOUT)
         try:
             async with asyncio.timeout(limit):
                 yield notes
@@ -139,32 +139,32 @@ class Deployment:
                 self._fail(error.message)
             notes.append(f"{count} files")
         async with self._phase(Phase.START) as notes:
-            reply = await self._begin()
+            reply = await self._start_build()
             notes.append(f"{reply['status']}: {reply.get('job_name') or reply.get('message', '')}")
         if reply["status"] == "skipped" or "job_name" not in reply:
             return
         async with self._phase(Phase.BUILD) as notes:
-            result = await self._recorder.first(
+            result = await self._recorder.wait_for(
                 lambda seen: (
-                    seen.type in (PREFIX + "build.complete", PREFIX + "build.failed")
+                    seen.type in (LEGACY_TYPE_PREFIX + "build.complete", LEGACY_TYPE_PREFIX + "build.failed")
                     and seen.data.get("job_name") == reply["job_name"]
                 )
             )
             if result.type.endswith("failed"):
-                failed = result.data
-                self._fail(f"{failed['reason']}: {failed['message']}\n{failed.get('log_tail', '')}")
+                failure = result.data
+                self._fail(f"{failure['reason']}: {failure['message']}\n{failure.get('log_tail', '')}")
             notes.append(str(result.data.get("image_digest", "")))
         async with self._phase(Phase.ROLLOUT) as notes:
-            rolled_out = await self._reply_to(result.attributes["id"])
-            notes.append(await self._ready(str(rolled_out["service_name"])))
+            rollout_reply = await self._wait_for_reply(result.attributes["id"])
+            notes.append(await self._wait_until_ready(str(rollout_reply["service_name"])))
 
-    async def _begin(self) -> dict[str, Any]:
-        """Have the code in the bucket built, for a function as its specification says."""
+    async def _start_build(self) -> dict[str, Any]:
+        """Request a build of the uploaded code, with the example's spec if it has one."""
         if not self.example.spec:
-            return await self._ask("build.start", {})
-        place = {"bucket": SOURCE_BUCKET, "key": f"global/parser/{self.example.parser_id}/"}
-        spec = {**self.example.spec, "source": {"type": "s3", "s3": place}}
-        return await self._ask("command.function.deploy", {"spec": spec}, NEWER)
+            return await self._request("build.start", {})
+        location = {"bucket": SOURCE_BUCKET, "key": f"global/parser/{self.example.parser_id}/"}
+        spec = {**self.example.spec, "source": {"type": "s3", "s3": location}}
+        return await self._request("command.function.deploy", {"spec": spec}, TYPE_PREFIX)
 
     async def call(self, phase: Phase = Phase.ANSWER) -> None:
         """Send a parser.start event through the Broker and store the function's result.
@@ -173,60 +173,64 @@ class Deployment:
         """
         async with self._phase(phase) as notes:
             event_id = await self._send("parser.start", self.example.data)
-            seen = await self._outcome(
+            event = await self._wait_for_outcome(
                 event_id,
-                lambda seen: (
-                    seen.type.startswith(f"{NEWER}response.")
-                    and seen.attributes.get("correlationid") == event_id
+                lambda event: (
+                    event.type.startswith(f"{TYPE_PREFIX}response.")
+                    and event.attributes.get("correlationid") == event_id
                 ),
             )
-            if not seen.type.endswith("success"):
-                self._fail(f"the function returned {seen.type}: {seen.data.get('error')}")
-            self.answer = seen.data["result"]["body"]
-            wrong = missing(self.example.expected, seen.data)
-            if wrong:
-                self._fail("the result does not match expected.json: " + "; ".join(wrong))
-            if metrics := seen.data.get("metrics"):  # the run of a durable function has none
+            if not event.type.endswith("success"):
+                self._fail(f"the function returned {event.type}: {event.data.get('error')}")
+            self.result = event.data["result"]["body"]
+            mismatches = find_mismatches(self.example.expected, event.data)
+            if mismatches:
+                self._fail("the result does not match expected.json: " + "; ".join(mismatches))
+            if metrics := event.data.get("metrics"):  # A durable run has no metrics.
                 notes.append(f"{metrics['durationMs']} ms in the handler")
 
     async def delete(self) -> None:
         """Send service.delete and wait until all objects of the function are deleted. Raises DeployFailed."""
         async with self._phase(Phase.DELETE) as notes:
-            reply = await self._ask("service.delete", {"reason": "the demo has finished"})
+            reply = await self._request("service.delete", {"reason": "the demo has finished"})
             for path in (SERVICES, TRIGGERS, JOBS, *_CORE_OBJECTS):
-                await self._client.gone(path, self._labels)
+                await self._client.wait_until_deleted(path, self._labels)
             notes.append(reply["status"])
 
-    async def _send(self, suffix: str, data: dict[str, Any], prefix: str = PREFIX) -> str:
+    async def _send(self, suffix: str, data: dict[str, Any], prefix: str = LEGACY_TYPE_PREFIX) -> str:
         return await self._client.send(prefix + suffix, data={**data, **self._ids}, **self._ids)
 
-    async def _ask(self, suffix: str, data: dict[str, Any], prefix: str = PREFIX) -> dict[str, Any]:
-        return await self._reply_to(await self._send(suffix, data, prefix))
+    async def _request(
+        self, suffix: str, data: dict[str, Any], prefix: str = LEGACY_TYPE_PREFIX
+    ) -> dict[str, Any]:
+        return await self._wait_for_reply(await self._send(suffix, data, prefix))
 
-    async def _reply_to(self, event_id: str) -> dict[str, Any]:
-        """Return the service's reply to an event, as it passes the Broker."""
+    async def _wait_for_reply(self, event_id: str) -> dict[str, Any]:
+        """Return the control plane's reply to an event, as delivered by the Broker."""
 
-        def is_reply(seen: Seen) -> bool:
-            return seen.type.endswith(".reply") and seen.data.get("event_id") == event_id
+        def is_reply(event: RecordedEvent) -> bool:
+            return event.type.endswith(".reply") and event.data.get("event_id") == event_id
 
-        reply: dict[str, Any] = (await self._outcome(event_id, is_reply)).data
+        reply: dict[str, Any] = (await self._wait_for_outcome(event_id, is_reply)).data
         return reply
 
-    async def _outcome(self, event_id: str, matches: Callable[[Seen], bool]) -> Seen:
-        """Return the event that results from another one.
+    async def _wait_for_outcome(
+        self, event_id: str, matches: Callable[[RecordedEvent], bool]
+    ) -> RecordedEvent:
+        """Return the event that results from another event.
 
-        Raises DeployFailed if that one becomes a dead letter.
+        Raises DeployFailed if the original event becomes a dead letter.
         """
-        coming = asyncio.create_task(self._recorder.first(matches))
+        waiter = asyncio.create_task(self._recorder.wait_for(matches))
         try:
-            while not (await asyncio.wait({coming}, timeout=_LOOK_SECONDS))[0]:
+            while not (await asyncio.wait({waiter}, timeout=_POLL_SECONDS))[0]:
                 if letters := await self._client.dead_letters(self.example.parser_id, event_id):
                     self._fail(letters[-1])
-            return coming.result()
+            return waiter.result()
         finally:
-            coming.cancel()
+            waiter.cancel()
 
-    async def _ready(self, name: str) -> str:
+    async def _wait_until_ready(self, name: str) -> str:
         """Wait until the Knative Service's latest generation is ready, and return its URL."""
         async for _, service in self._client.watch(SERVICES, self._labels):
             status, meta = service.get("status", {}), service["metadata"]

@@ -1,7 +1,7 @@
-"""Records all events of the Broker.
+"""Records all events of the Broker, through a Trigger without a filter.
 
-The command line follows a deployment by the platform's events: replies of the service, results of the
-monitor, responses of functions. A Trigger without a filter delivers them.
+The command line tracks a deployment by these events: control plane replies, build results and function
+responses.
 """
 
 import asyncio
@@ -19,12 +19,12 @@ from aiohttp import web
 from emulator.addresses import BROKER, NAMESPACE
 from local.client import TRIGGERS, Client, ClientError
 
-_KEPT_EVENTS = 1000
+_MAX_EVENTS = 1000
 _LABEL = "local/event-recorder"
 
 
 @dataclass(frozen=True)
-class Seen:
+class RecordedEvent:
     """A recorded event: lower-case attributes without the `ce-` prefix, and the parsed data."""
 
     attributes: Mapping[str, str]
@@ -42,26 +42,26 @@ class EventRecorder:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._name = f"event-recorder-{os.getpid()}"
-        self._past: deque[Seen] = deque(maxlen=_KEPT_EVENTS)
+        self._events: deque[RecordedEvent] = deque(maxlen=_MAX_EVENTS)
         self._arrived = asyncio.Condition()
         self._runner: web.AppRunner | None = None
 
     @staticmethod
-    async def remove_left(client: Client) -> None:
-        """Delete the Triggers of killed recorders: each event would become a dead letter there."""
+    async def remove_stale_triggers(client: Client) -> None:
+        """Delete the Triggers of killed recorders, which would turn every event into a dead letter."""
         await client.api("DELETE", f"{TRIGGERS}?labelSelector={_LABEL}")
 
     async def __aenter__(self) -> Self:
         """Start listening, create the Trigger and return when it is ready."""
         app = web.Application()
-        app.router.add_post("/", self._take)
+        app.router.add_post("/", self._handle_event)
         self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
         await self._runner.setup()
         site = web.TCPSite(self._runner, "127.0.0.1", 0)
         await site.start()
         port = self._runner.addresses[0][1]
         await self._client.api("POST", TRIGGERS, self._trigger(f"http://127.0.0.1:{port}/"))
-        await self._ready()
+        await self._wait_until_ready()
         return self
 
     async def __aexit__(
@@ -81,7 +81,7 @@ class EventRecorder:
             "spec": {"broker": BROKER, "subscriber": {"uri": uri}},
         }
 
-    async def _ready(self) -> None:
+    async def _wait_until_ready(self) -> None:
         field = f"metadata.name={self._name}"
         while True:
             items = (await self._client.api("GET", f"{TRIGGERS}?fieldSelector={field}"))["items"]
@@ -90,7 +90,7 @@ class EventRecorder:
                 return
             await asyncio.sleep(0.01)
 
-    async def _take(self, request: web.Request) -> web.Response:
+    async def _handle_event(self, request: web.Request) -> web.Response:
         attributes = {
             name.lower().removeprefix("ce-"): value
             for name, value in request.headers.items()
@@ -102,15 +102,15 @@ class EventRecorder:
         except ValueError:
             data = body.decode(errors="replace")
         async with self._arrived:
-            self._past.append(Seen(attributes, data))
+            self._events.append(RecordedEvent(attributes, data))
             self._arrived.notify_all()
         return web.Response(status=202)
 
-    async def first(self, matches: Callable[[Seen], bool]) -> Seen:
+    async def wait_for(self, matches: Callable[[RecordedEvent], bool]) -> RecordedEvent:
         """Return the first past or future event that matches. There is no timeout."""
         async with self._arrived:
             while True:
-                for seen in self._past:
-                    if matches(seen):
-                        return seen
+                for event in self._events:
+                    if matches(event):
+                        return event
                 await self._arrived.wait()

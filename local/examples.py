@@ -1,4 +1,4 @@
-"""Decides which examples `run` deploys: new and changed ones, but not over what people have made of them."""
+"""Decides which examples `run` deploys: new and changed ones, unless the user modified them."""
 
 import hashlib
 import json
@@ -11,17 +11,17 @@ from emulator.addresses import SOURCE_BUCKET
 from kn_lambda.errors import CommandError
 from kn_lambda.project_files import list_files
 from local.client import Client
-from local.deploy import THIRD_PARTY
+from local.deploy import TENANT
 
 
 @dataclass(frozen=True)
-class Made:
-    """An example as a function."""
+class DeployedExample:
+    """The deployed state of an example."""
 
     code: str
     """Digest of its files in the bucket."""
     revision: str
-    """Its number; empty during the first build."""
+    """Revision number; empty during the first build."""
 
 
 class Step(Enum):
@@ -30,76 +30,78 @@ class Step(Enum):
     DEPLOY = auto()
     LEAVE = auto()
     TELL = auto()
-    """Leave it, and tell that it was changed both in the folder and on the platform."""
+    """Leave it, and report that it changed both in the folder and on the platform."""
 
 
-def step(folder: str, made: Made | None, found: Made | None) -> Step:
+def decide_step(folder_digest: str, recorded: DeployedExample | None, live: DeployedExample | None) -> Step:
     """Return what to do with one example.
 
-    `folder` is the digest of its files now, `made` what an earlier `run` has deployed, `found` what is on the
-    platform. An example that was deleted there stays deleted.
+    `folder_digest` is the digest of its current files, `recorded` is what an earlier `run` deployed, and
+    `live` is what is on the platform. An example that was deleted there stays deleted.
     """
-    if found is None:
-        return Step.DEPLOY if made is None else Step.LEAVE
-    if folder == (made or found).code:
+    if live is None:
+        return Step.DEPLOY if recorded is None else Step.LEAVE
+    if folder_digest == (recorded or live).code:
         return Step.LEAVE
-    return Step.DEPLOY if found == made else Step.TELL
+    return Step.DEPLOY if live == recorded else Step.TELL
 
 
 def digest(files: Mapping[str, Path]) -> str:
     """Return a digest of the files that a function is made of."""
-    named = [(path, hashlib.sha256(file.read_bytes()).hexdigest()) for path, file in sorted(files.items())]
-    return hashlib.sha256(json.dumps(named).encode()).hexdigest()
+    entries = [(path, hashlib.sha256(file.read_bytes()).hexdigest()) for path, file in sorted(files.items())]
+    return hashlib.sha256(json.dumps(entries).encode()).hexdigest()
 
 
-def _sent(folder: Path) -> Mapping[str, Path]:
-    """Return the files that a deployment sends; none if it is refused, which it then tells."""
+def _local_files(folder: Path) -> Mapping[str, Path]:
+    """Return the files that a deployment would upload; empty if the deployment would fail."""
     try:
         return list_files(folder)
     except CommandError:
         return {}
 
 
-def _stored(folder: Path) -> Mapping[str, Path]:
-    """Return the files of a folder in the bucket, which count as they are."""
+def _stored_files(folder: Path) -> Mapping[str, Path]:
+    """Return all files of a folder in the bucket, without applying ignore rules."""
     return {path.relative_to(folder).as_posix(): path for path in folder.rglob("*") if path.is_file()}
 
 
-class Examples:
-    """The examples on a running platform. `path` is the file that remembers what `run` has deployed."""
+class ExampleTracker:
+    """Tracks the examples on a running platform. The file `path` records what `run` has deployed."""
 
     def __init__(self, client: Client, path: Path) -> None:
         self._client = client
         self._path = path
-        written = json.loads(path.read_text()) if path.exists() else {}
-        self._made = {name: Made(**made) for name, made in written.items()}
+        stored = json.loads(path.read_text()) if path.exists() else {}
+        self._recorded = {name: DeployedExample(**entry) for name, entry in stored.items()}
 
     async def steps(self, folders: Iterable[Path]) -> dict[Path, Step]:
-        """Return what to do with each example. What is told once is not told again."""
+        """Return what to do with each example. A conflict is reported only once."""
         steps = {}
         for folder in folders:
-            made, there = self._made.get(folder.name), await self._found(folder.name)
-            now = digest(_sent(folder))
-            steps[folder] = step(now, made, there)
-            if there and there.revision and (made is None or steps[folder] is Step.TELL):
-                self._note(folder.name, replace(there, code=now))
+            recorded, live = self._recorded.get(folder.name), await self._read_live(folder.name)
+            current_digest = digest(_local_files(folder))
+            steps[folder] = decide_step(current_digest, recorded, live)
+            if live and live.revision and (recorded is None or steps[folder] is Step.TELL):
+                self._record(folder.name, replace(live, code=current_digest))
         return steps
 
-    async def deployed(self, name: str) -> None:
-        """Remember that an example was deployed just now."""
-        if made := await self._found(name):
-            self._note(name, made)
+    async def record_deployed(self, name: str) -> None:
+        """Record that an example has just been deployed."""
+        if live := await self._read_live(name):
+            self._record(name, live)
 
-    async def _found(self, name: str) -> Made | None:
-        """Return the function on the platform, also one whose first build goes on."""
-        function = await self._client.function(THIRD_PARTY, name)
+    async def _read_live(self, name: str) -> DeployedExample | None:
+        """Return the function on the platform, even if its first build is still running."""
+        function = await self._client.function(TENANT, name)
         if not function.get("revision") and function.get("phase") != "building":
             return None
         code = self._client.addresses.buckets / SOURCE_BUCKET / "global" / "parser" / name
-        return Made(digest(_stored(code)), str(function["revision"] or ""))
+        return DeployedExample(digest(_stored_files(code)), str(function["revision"] or ""))
 
-    def _note(self, name: str, made: Made) -> None:
-        self._made[name] = made
+    def _record(self, name: str, deployed: DeployedExample) -> None:
+        self._recorded[name] = deployed
         staging = self._path.with_suffix(".new")
-        staging.write_text(json.dumps({name: asdict(made) for name, made in self._made.items()}, indent=1))
+        staging.write_text(
+            json.dumps({name: asdict(entry) for name, entry in self._recorded.items()}, indent=1)
+        )
         staging.replace(self._path)

@@ -1,7 +1,7 @@
-"""Starts and stops the processes of `run` and `demo`: emulator, environment and automation service.
+"""Starts and stops the processes of `run` and `demo`: emulator, environment and control plane.
 
-They are connected as in a cloud: the emulator replaces the cloud, the embedded engine creates the
-environment from `__main__.py` and `stacks/`, and the service is configured by environment variables.
+They are connected as in a cloud. The emulator replaces the cloud, the built-in engine creates the environment
+from `__main__.py` and `stacks/`, and environment variables configure the control plane.
 """
 
 import asyncio
@@ -39,12 +39,12 @@ LABELS = {PLATFORM: "local platform", SERVICE: "control plane"}
 DEAD_LETTER_API = "dead-letter-api"
 """Names of the child processes and of their logs."""
 
-_SETTLED = "settled.json"
-"""File with the addresses that all objects know."""
+_APPLIED_ADDRESSES_FILE = "settled.json"
+"""File with the addresses that were last applied to all objects."""
 
 _LOG = logging.getLogger(__name__)
-_START_SECONDS = 60
-_STOP_SECONDS = 15
+_STARTUP_TIMEOUT_SECONDS = 60
+_SHUTDOWN_TIMEOUT_SECONDS = 15
 
 
 class StartFailed(Exception):
@@ -53,13 +53,13 @@ class StartFailed(Exception):
 
 @dataclass
 class Session:
-    """A platform with its automation service. Call `start`, then `stop`."""
+    """A platform with its control plane. Call `start`, then `stop`."""
 
     data: Path
     cache: Path
     ports: Ports = field(default_factory=Ports)
     service_environment: Mapping[str, str] = field(default_factory=dict)
-    """Additional environment variables of the service."""
+    """Additional environment variables of the control plane."""
     platform_arguments: tuple[str, ...] = ()
     dead_letter_api: bool = False
     """Whether the dead letter API is started."""
@@ -68,24 +68,24 @@ class Session:
     addresses: Addresses | None = None
     token: str = ""
     _children: dict[str, asyncio.subprocess.Process] = field(default_factory=dict)
-    _held: TextIO | None = None
+    _lock_file: TextIO | None = None
 
     async def start(
         self, report: Callable[[str], None] = lambda text: None, *, fresh: bool = False
     ) -> Addresses:
         """Start everything and return the addresses.
 
-        What an earlier platform left in the folder goes on, unless `fresh` deletes it. Raises StartFailed.
-        `stop` must be called in any case.
+        The state of an earlier platform in the folder is resumed, unless `fresh` deletes it. Raises
+        StartFailed. `stop` must be called in any case.
         """
-        await self._claim()
+        await self._lock_data_folder()
         if fresh:
             shutil.rmtree(self.data, ignore_errors=True)
         self.data.mkdir(parents=True, exist_ok=True)
         self.cache.mkdir(parents=True, exist_ok=True)
         await asyncio.to_thread(unused_images.remove, self.data)
-        await asyncio.to_thread(stack.settle, self.data)
-        known = self._take_over()
+        await asyncio.to_thread(stack.rewrite_kubeconfig_paths, self.data)
+        previous_addresses = self._reuse_previous_addresses()
         report("local platform")
         # Importing the components takes 1 s of CPU, so it runs while the emulator starts.
         prepared = asyncio.get_running_loop().run_in_executor(None, stack.prepare)
@@ -100,47 +100,50 @@ class Session:
         self.announce(self.addresses)
         self.addresses.save()
         await prepared
-        await self._update_environment(lost=known is None)
+        await self._update_environment(lost=previous_addresses is None)
         report("control plane")
         await self._start_service(port)
-        if known != self.addresses and any(self.data.glob("state/.pulumi/stacks/*/fn-*")):
+        if previous_addresses != self.addresses and any(self.data.glob("state/.pulumi/stacks/*/fn-*")):
             report("functions")
             await asyncio.to_thread(self._restore_functions)
-        self.addresses.save(_SETTLED)
+        self.addresses.save(_APPLIED_ADDRESSES_FILE)
         if self.dead_letter_api:
             await self._start_dead_letter_api()
         return self.addresses
 
-    def _take_over(self) -> Addresses | None:
-        """Return the addresses that the kept objects know, and take their ports again.
+    def _reuse_previous_addresses(self) -> Addresses | None:
+        """Return the addresses in the stored objects, and reuse their ports.
 
-        None if there are no objects, as in a new folder or in one of an earlier version, or if their first
-        start was broken off. Then all are made anew from the stacks.
+        Returns None if there are no objects, as in a new folder or one from an older version, or if the first
+        start was interrupted. All objects are then recreated from the stacks.
         """
         (self.data / "addresses.json").unlink(missing_ok=True)
         try:
             (self.data / OBJECTS).stat()
-            last = Addresses.load(self.data, _SETTLED)
+            previous = Addresses.load(self.data, _APPLIED_ADDRESSES_FILE)
         except (OSError, ValueError):
-            for name in (_SETTLED, OBJECTS):
+            for name in (_APPLIED_ADDRESSES_FILE, OBJECTS):
                 (self.data / name).unlink(missing_ok=True)
             return None
         self.ports = Ports(
-            **{part.name: urlsplit(getattr(last, part.name)).port or 0 for part in fields(Ports)}
+            **{
+                port_field.name: urlsplit(getattr(previous, port_field.name)).port or 0
+                for port_field in fields(Ports)
+            }
         )
-        return last
+        return previous
 
-    async def _claim(self) -> None:
+    async def _lock_data_folder(self) -> None:
         """Lock the folder for this process and its children, which may outlive it for some seconds.
 
         The kernel releases the lock when the last of them ends.
         """
         self.data.parent.mkdir(parents=True, exist_ok=True)
-        self._held = self.data.with_name(f"{self.data.name}.lock").open("a+")
+        self._lock_file = self.data.with_name(f"{self.data.name}.lock").open("a+")
         try:
-            async with asyncio.timeout(_STOP_SECONDS):
-                while not _is_locked_by_us(self._held):
-                    if _runs(self._held):
+            async with asyncio.timeout(_SHUTDOWN_TIMEOUT_SECONDS):
+                while not _try_lock(self._lock_file):
+                    if _is_owner_running(self._lock_file):
                         raise TimeoutError
                     await asyncio.sleep(0.05)
         except TimeoutError:
@@ -180,15 +183,15 @@ class Session:
             ) from error
 
     def _restore_functions(self) -> None:
-        """Put back functions that the cluster has lost, or that know addresses of the last run.
+        """Reapply functions that the cluster has lost, or that have the previous run's addresses.
 
-        One that cannot be put back is logged; `kn-lambda env restore` tries again.
+        Failures are logged. `kn-lambda env restore` retries them.
         """
         assert self.addresses is not None
         token = tokens_file(self.addresses).read_text().strip()
         with Service(Settings(server=self.addresses.service, token=token)) as service:
-            for why in restoration.renew_all(service):
-                _LOG.warning("failed to restore a function: %s", why)
+            for error in restoration.renew_all(service):
+                _LOG.warning("failed to restore a function: %s", error)
 
     async def _start_service(
         self, port: int, name: str = SERVICE, settings: Mapping[str, str] | None = None
@@ -197,12 +200,13 @@ class Session:
         variables = service_environment(self.addresses, port) | dict(self.service_environment)
         await self._spawn(name, ["service"], variables | dict(settings or {}))
         async with aiohttp.ClientSession() as http:
-            await self._wait_for(name, lambda: _answers(http, f"http://127.0.0.1:{port}/readyz"))
+            await self._wait_for(name, lambda: _responds_ok(http, f"http://127.0.0.1:{port}/readyz"))
 
     async def start_replica(self, name: str, settings: Mapping[str, str] | None = None) -> Addresses:
-        """Start another automation service with the same state and further settings. Return its address.
+        """Start another control plane replica with the same state. Return its addresses.
 
-        It is a child process with this name, and ends with the session. `addresses` does not contain it.
+        It is a child process with this name and the additional `settings`, and ends with the session.
+        `addresses` does not contain it.
         """
         assert self.addresses is not None
         port = free_port(0)
@@ -210,8 +214,8 @@ class Session:
         return replace(self.addresses, service=f"http://127.0.0.1:{port}")
 
     async def stop_replica(self, name: str) -> None:
-        """Stop a service that `start_replica` started."""
-        await self._end(self._children.pop(name))
+        """Stop a replica that `start_replica` started."""
+        await self._terminate(self._children.pop(name))
 
     async def _start_dead_letter_api(self) -> None:
         """Start the dead letter API. No other process waits for it."""
@@ -219,7 +223,7 @@ class Session:
         await self._spawn(DEAD_LETTER_API, ["service.dead_letters"], dead_letter_environment(self.addresses))
 
     @property
-    def parts(self) -> list[str]:
+    def process_names(self) -> list[str]:
         """Names of the child processes."""
         return list(self._children)
 
@@ -227,14 +231,14 @@ class Session:
         """Return a child's exit status once it has ended."""
         return await self._children[name].wait()
 
-    async def start_again(self, name: str) -> None:
+    async def restart(self, name: str) -> None:
         """Restart an ended child at the same address. Raises StartFailed."""
         await (self._start_dead_letter_api() if name == DEAD_LETTER_API else self.restart_service())
 
     async def restart_service(self, *, kill: bool = False) -> None:
-        """Stop the automation service, by SIGKILL if `kill` is set, and restart it on the same port."""
+        """Stop the control plane, with SIGKILL if `kill` is set, and restart it on the same port."""
         assert self.addresses is not None
-        await self._end(self._children.pop(SERVICE), kill=kill)
+        await self._terminate(self._children.pop(SERVICE), kill=kill)
         await self._start_service(int(self.addresses.service.rsplit(":", 1)[1]))
 
     async def _spawn(self, name: str, module: list[str], variables: Mapping[str, str]) -> None:
@@ -247,7 +251,7 @@ class Session:
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                pass_fds=[self._held.fileno()] if self._held else [],
+                pass_fds=[self._lock_file.fileno()] if self._lock_file else [],
                 # Ctrl-C on the terminal must reach only the command line, which then stops its children in
                 # order.
                 start_new_session=True,
@@ -256,13 +260,13 @@ class Session:
     async def _wait_for(self, name: str, ready: Callable[[], Awaitable[bool]]) -> None:
         label = LABELS.get(name, name)
         try:
-            async with asyncio.timeout(_START_SECONDS):
+            async with asyncio.timeout(_STARTUP_TIMEOUT_SECONDS):
                 while not await ready():
                     if self._children[name].returncode is not None:
                         raise StartFailed(f"the {label} exited during startup:\n{self.log_tail(name)}")
                     await asyncio.sleep(0.025)
         except TimeoutError:
-            text = f"the {label} was not ready within {_START_SECONDS} s:\n{self.log_tail(name)}"
+            text = f"the {label} was not ready within {_STARTUP_TIMEOUT_SECONDS} s:\n{self.log_tail(name)}"
             raise StartFailed(text) from None
 
     def log(self, name: str) -> Path:
@@ -276,21 +280,21 @@ class Session:
         return "\n".join(text.splitlines()[-lines:])
 
     async def stop(self) -> None:
-        """Stop all processes. The service is first, so that it can finish its work."""
+        """Stop all processes. The control plane is first, so that it can finish its work."""
         while self._children:
             _, child = self._children.popitem()
-            await self._end(child)
-        if self._held is not None:
-            self._held.close()
+            await self._terminate(child)
+        if self._lock_file is not None:
+            self._lock_file.close()
 
     @staticmethod
-    async def _end(child: asyncio.subprocess.Process, *, kill: bool = False) -> None:
+    async def _terminate(child: asyncio.subprocess.Process, *, kill: bool = False) -> None:
         """Stop a child with SIGTERM, then with SIGKILL."""
         if child.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 child.kill() if kill else child.terminate()
         try:
-            await asyncio.wait_for(child.wait(), _STOP_SECONDS)
+            await asyncio.wait_for(child.wait(), _SHUTDOWN_TIMEOUT_SECONDS)
         except TimeoutError:
             child.kill()
             await child.wait()
@@ -301,25 +305,25 @@ class Session:
         return {name: child.pid for name, child in self._children.items()}
 
 
-def _is_locked_by_us(claim: TextIO) -> bool:
+def _try_lock(lock_file: TextIO) -> bool:
     """Lock a file and write our process id into it. Return False if another process holds the lock."""
     try:
-        fcntl.flock(claim, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
-    claim.truncate(0)
-    claim.write(str(os.getpid()))
-    claim.flush()
+    lock_file.truncate(0)
+    lock_file.write(str(os.getpid()))
+    lock_file.flush()
     return True
 
 
-def _runs(claim: TextIO) -> bool:
+def _is_owner_running(lock_file: TextIO) -> bool:
     """Return whether the process that wrote its id into the file still runs."""
-    claim.seek(0)
-    if not (written := claim.read()):
+    lock_file.seek(0)
+    if not (pid := lock_file.read()):
         return False
     try:
-        os.kill(int(written), 0)
+        os.kill(int(pid), 0)
     except ProcessLookupError:
         return False
     return True
@@ -329,7 +333,7 @@ async def _exists(path: Path) -> bool:
     return path.exists()
 
 
-async def _answers(http: aiohttp.ClientSession, url: str) -> bool:
+async def _responds_ok(http: aiohttp.ClientSession, url: str) -> bool:
     try:
         async with http.get(url) as response:
             return response.status == 200

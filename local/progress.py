@@ -1,4 +1,4 @@
-"""Progress of deployments: the phases of functions, as data, while they run, and as a table at the end."""
+"""Tracks and displays the phases of deployments, live and as a final table."""
 
 import enum
 import time
@@ -28,7 +28,7 @@ class Phase(enum.StrEnum):
     DELETE = "delete"
 
 
-_MEANINGS: Final = {
+_PHASE_DESCRIPTIONS: Final = {
     Phase.UPLOAD: "upload of the code to the bucket",
     Phase.START: "build.start to Job",
     Phase.BUILD: "Job to image",
@@ -75,7 +75,7 @@ def duration(seconds: float) -> str:
 
 @contextmanager
 def renderer(console: Console) -> Iterator[Callable[[Timeline], None]]:
-    """Yield what shows a changed timeline: in a live table on a terminal, else in plain lines."""
+    """Yield a callback that displays timelines: as a live table on a terminal, else as lines."""
     if not console.is_terminal:
         yield _plain_lines(console)
         return
@@ -90,18 +90,18 @@ def renderer(console: Console) -> Iterator[Callable[[Timeline], None]]:
 
 
 def _plain_lines(console: Console) -> Callable[[Timeline], None]:
-    """Return what prints each finished phase, and a failure, once."""
+    """Return a callback that prints each finished phase, and a failure, once."""
     printed: set[str] = set()
 
     def show(timeline: Timeline) -> None:
         texts = [
-            f"{phase:<12} {duration(took):>9}  {timeline.notes[phase]}"
-            for phase, took in timeline.seconds.items()
+            f"{phase:<12} {duration(seconds):>9}  {timeline.notes[phase]}"
+            for phase, seconds in timeline.seconds.items()
         ]
         for text in texts + ([f"failed: {timeline.failure}"] if timeline.failure else []):
             if (line := f"{timeline.name:<16} {text}".rstrip()) not in printed:
                 printed.add(line)
-                console.print(visible(line), soft_wrap=True)
+                console.print(literal_text(line), soft_wrap=True)
 
     return show
 
@@ -119,8 +119,8 @@ def _live_table(timelines: Collection[Timeline], spinner: Spinner) -> Table:
     table.add_column("")
     for timeline in timelines:
         state = spinner if timeline.running else "[green]ok[/green]"
-        note = visible(timeline.failure.partition("\n")[0], "red") if timeline.failure else state
-        table.add_row(visible(timeline.name), *(cell(timeline, phase) for phase in phases), note)
+        note = literal_text(timeline.failure.partition("\n")[0], "red") if timeline.failure else state
+        table.add_row(literal_text(timeline.name), *(cell(timeline, phase) for phase in phases), note)
     return table
 
 
@@ -130,8 +130,8 @@ def phase_table(timelines: Collection[Timeline]) -> Group:
     table = _table(phases, "duration of each phase")
     for timeline in timelines:
         cells = [duration(timeline.seconds[phase]) if phase in timeline.seconds else "-" for phase in phases]
-        table.add_row(visible(timeline.name), *cells)
-    return Group(table, *(Text(f"{phase}: {_MEANINGS[phase]}", style="dim") for phase in phases))
+        table.add_row(literal_text(timeline.name), *cells)
+    return Group(table, *(Text(f"{phase}: {_PHASE_DESCRIPTIONS[phase]}", style="dim") for phase in phases))
 
 
 def _table(phases: list[Phase], title: str | None = None) -> Table:
@@ -142,6 +142,6 @@ def _table(phases: list[Phase], title: str | None = None) -> Table:
     return table
 
 
-def visible(words: object, style: str = "") -> Text:
+def literal_text(value: object, style: str = "") -> Text:
     r"""Return text without markup: brackets are literal, an escape character is shown as `\x1b`."""
-    return Text("\n".join(map(sanitize, str(words).replace("\r\n", "\n").split("\n"))), style)
+    return Text("\n".join(map(sanitize, str(value).replace("\r\n", "\n").split("\n"))), style)

@@ -1,4 +1,4 @@
-"""Restarts parts of the running platform that have ended, and reports it."""
+"""Restarts the local platform's processes when they exit."""
 
 import asyncio
 import signal
@@ -8,15 +8,15 @@ from typing import Final
 
 from local.processes import LABELS, PLATFORM, Session, StartFailed
 
-LONGEST_WAIT_SECONDS: Final = 60.0
-STEADY_SECONDS: Final = 60.0
+MAX_BACKOFF_SECONDS: Final = 60.0
+STABLE_SECONDS: Final = 60.0
 """Seconds after which a process counts as stable, not as crash-looping."""
 
 LOG_LINES: Final = 10
 
 
 class PlatformEnded(Exception):
-    """The emulator has ended. The others cannot go on without it."""
+    """The emulator has exited. The other processes cannot continue without it."""
 
 
 class Backoff:
@@ -29,17 +29,17 @@ class Backoff:
     async def wait(self) -> None:
         """Wait for `seconds`, and start measuring the next run."""
         seconds = self.seconds
-        self._next = min(2 * seconds, LONGEST_WAIT_SECONDS)
+        self._next = min(2 * seconds, MAX_BACKOFF_SECONDS)
         await asyncio.sleep(seconds)
         self._began = time.monotonic()
 
     @property
     def seconds(self) -> float:
         """Next delay in seconds."""
-        return self._first if time.monotonic() - self._began > STEADY_SECONDS else self._next
+        return self._first if time.monotonic() - self._began > STABLE_SECONDS else self._next
 
 
-async def keep(session: Session, name: str, report: Callable[[str], None], backoff: Backoff) -> None:
+async def supervise(session: Session, name: str, report: Callable[[str], None], backoff: Backoff) -> None:
     """Restart a process whenever it ends.
 
     Raises PlatformEnded for the emulator, which cannot be restarted alone.
@@ -47,18 +47,18 @@ async def keep(session: Session, name: str, report: Callable[[str], None], backo
     label = LABELS.get(name, name)
     while True:
         status = await session.ended(name)
-        what = f"the {label} exited ({_shown(status)}); the last lines of {session.log(name)}:\n"
-        report(what + session.log_tail(name, LOG_LINES))
+        message = f"the {label} exited ({_describe_exit(status)}); the last lines of {session.log(name)}:\n"
+        report(message + session.log_tail(name, LOG_LINES))
         if name == PLATFORM:
             raise PlatformEnded
         report(f"restarting the {label} in {backoff.seconds:g} s")
         await backoff.wait()
         try:
-            await session.start_again(name)
+            await session.restart(name)
             report(f"the {label} is running again")
         except StartFailed as error:
             report(str(error))
 
 
-def _shown(status: int) -> str:
+def _describe_exit(status: int) -> str:
     return f"signal {signal.Signals(-status).name}" if status < 0 else f"exit status {status}"

@@ -1,4 +1,4 @@
-"""Settings of the local platform's service: environment variables."""
+"""Environment variables of the local platform's control plane."""
 
 import json
 import os
@@ -20,12 +20,12 @@ from emulator.addresses import (
     Addresses,
 )
 from local import stack, start_message
-from local.api_tokens import named_tokens
-from local.deploy import THIRD_PARTY
+from local.api_tokens import write_token_list
+from local.deploy import TENANT
 
 
 def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
-    """Return the automation service's environment variables, independent of the user's own environment."""
+    """Return the control plane's environment variables, independent of the user's environment."""
     return _inherited() | {
         "MALLOC_ARENA_MAX": "2",  # Equal to the image's value, see Dockerfile.
         "ENVIRONMENT": "local",
@@ -41,7 +41,8 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "ECR_REGISTRY": REGISTRY,
         "KANIKO_IMAGE": KANIKO_IMAGE,
         "MONITOR_IMAGE": MONITOR_IMAGE,
-        # The rest waits in the service's queue: a build that waits for the node fails after its grace.
+        # Further builds wait in the control plane's queue. A build that waits for the node would fail after
+        # its grace period.
         "MAX_CONCURRENT_JOBS": str(MAX_BUILDS),
         "PYTHON_BASE_IMAGE": PYTHON_IMAGE,
         **installed_languages.service_environment(),
@@ -59,14 +60,17 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "FUNCTION_SHARED_SOURCES": stack.setting("functionSharedSources"),
         "BUILD_PACKAGES_SECRET": stack.setting("buildPackagesSecret"),
         "DEAD_LETTERS_URL": addresses.dead_letter_api,
-        "API_TOKENS_FILE": str(named_tokens(addresses)),
+        "API_TOKENS_FILE": str(write_token_list(addresses)),
         "CONSOLE": "true",
     }
 
 
-def people_environment() -> dict[str, str]:
-    """Return the variables of a platform for people: commands that they can copy, and a gate to try."""
-    gate = {"name": start_message.GATED, "when": {"functions": [f"{THIRD_PARTY}/{start_message.GATED}"]}}
+def interactive_environment() -> dict[str, str]:
+    """Return the variables for interactive use: copyable commands and a sample approval gate."""
+    gate = {
+        "name": start_message.GATED_EXAMPLE,
+        "when": {"functions": [f"{TENANT}/{start_message.GATED_EXAMPLE}"]},
+    }
     return {
         "CONSOLE_PROGRAM": start_message.command(),
         "GATE_RULES": stack.setting("gateRules") or json.dumps([gate]),
@@ -86,7 +90,7 @@ def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
         "PORT": addresses.dead_letter_api.rsplit(":", 1)[1],
         "DLQ_FOLDER": str(Path(addresses.data) / "eventing" / "dead-letters"),
         "TARGET_URL": addresses.broker,
-        "API_TOKENS_FILE": str(named_tokens(addresses)),
+        "API_TOKENS_FILE": str(write_token_list(addresses)),
     }
 
 

@@ -22,9 +22,9 @@ PASSPHRASE = "local"  # noqa: S105 - protects nothing: the state of an emulator,
 SERVICE_ACCOUNT = "knative-lambda-builder"
 _TOKEN_SECONDS = 7 * 24 * 3600
 _KUBECONFIG = re.compile(r'(?<="kubeconfig":)\s*"(?:[^"\\]|\\.)*/([\w-]+)"')
-"""Path in a stack's state, which the engine uses to look at objects."""
-_HISTORY = 20
-"""Updates that the state keeps of this stack: each start adds one."""
+"""Matches the kubeconfig path in a stack's state, which the engine uses to read objects."""
+_HISTORY_LIMIT = 20
+"""Number of updates retained in this stack's state. Each start adds one."""
 
 
 def prepare() -> None:
@@ -33,8 +33,8 @@ def prepare() -> None:
     import engine.kubernetes  # noqa: F401
 
 
-def settle(data: Path) -> None:
-    """Have all stacks use the kubeconfigs of this folder, which may have been copied or moved."""
+def rewrite_kubeconfig_paths(data: Path) -> None:
+    """Point all stacks to this folder's kubeconfigs, because the folder may have been moved."""
     for state in data.glob("state/.pulumi/stacks/*/*.json"):
         before = state.read_text()
         after = _KUBECONFIG.sub(lambda path: json.dumps(str(data / path[1])), before)
@@ -45,10 +45,10 @@ def settle(data: Path) -> None:
 
 
 def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
-    """Create or update the environment's stack, and return the engine's counts, such as {"create": 24}.
+    """Create or update the environment's stack, and return the counts, such as {"create": 24}.
 
-    `lost` says that the API server has none of the objects that the state lists. It also writes the
-    automation service's kubeconfig with its own account's token. Raises engine.EngineError.
+    `lost` means that the API server has none of the objects in the state. This also writes the control
+    plane's kubeconfig with a token for its service account. Raises engine.EngineError.
     """
     from engine import Engine, FileBackend, StackNotFound, StackRef
     from engine.kubernetes import KubernetesProviders
@@ -59,10 +59,10 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
             FileBackend(f"{addresses.data}/state"),
             {"kubernetes": providers},
             passphrase=PASSPHRASE,
-            history_limit=_HISTORY,
+            history_limit=_HISTORY_LIMIT,
         )
         stack = StackRef(PROJECT, ENVIRONMENT)
-        engine.cancel(stack)  # This process alone has the folder: who held the lock was killed.
+        engine.cancel(stack)  # This process has exclusive use of the folder, so any lock is stale.
         if lost:
             with contextlib.suppress(StackNotFound):
                 engine.remove(stack, force=True)
@@ -79,7 +79,7 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
 
 
 def setting(key: str) -> str:
-    """Return a key of the stack file that the service is told of; empty: the service's default."""
+    """Return a value from the stack file; empty if the control plane's default applies."""
     return _stack_file().get(f"{PROJECT}:{key}", "")
 
 

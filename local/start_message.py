@@ -1,4 +1,4 @@
-"""Text for the user when the platform runs: addresses and commands to copy."""
+"""The startup message of the local platform: addresses and commands to copy."""
 
 import os
 import shlex
@@ -14,15 +14,15 @@ from kn_lambda.platform_code import IS_CHECKOUT, ROOT
 from local.api_tokens import tokens_file
 from service import sign_in_links
 
-GATED: Final = "four-eyes"
-"""The example whose changes wait for approval. People deploy it themselves, to see that."""
-FRESH: Final = "make run FRESH=1" if IS_CHECKOUT else "kn-lambda run --fresh"
-"""The command that begins with an empty platform."""
-_NEW: Final = "mine"
-"""The folder that README.md and the next steps have people make."""
+GATED_EXAMPLE: Final = "four-eyes"
+"""The example whose changes require approval. Users deploy it themselves to see the gate."""
+FRESH_COMMAND: Final = "make run FRESH=1" if IS_CHECKOUT else "kn-lambda run --fresh"
+"""The command that starts an empty platform."""
+_SAMPLE_FOLDER: Final = "mine"
+"""The folder that README.md and the next steps tell users to create."""
 
 
-def addresses_of(addresses: Addresses) -> dict[str, str]:
+def labeled_addresses(addresses: Addresses) -> dict[str, str]:
     """Return the addresses with their labels."""
     return {
         "Broker (events)": addresses.broker,
@@ -37,9 +37,9 @@ def addresses_of(addresses: Addresses) -> dict[str, str]:
 
 
 def command() -> str:
-    """Return `kn-lambda` as it can be typed in another terminal, whichever folder that is in.
+    """Return a `kn-lambda` command that works in any folder of another terminal.
 
-    An environment that is active in this terminal may not be there, so its programs count as not found.
+    The virtual environment of this terminal may not be active there, so its programs need a full path.
     """
     path = Path(sys.executable).with_name(hints.NAME)
     if not path.exists():
@@ -52,20 +52,26 @@ def command() -> str:
 
 
 def next_steps(addresses: Addresses) -> Iterator[tuple[str, str]]:
-    """Return pairs of a task and its link or command, in the order of a first visit."""
-    typed, token = command(), tokens_file(addresses).read_text()
+    """Yield tasks with their link or command, in the order a new user needs them."""
+    program, token = command(), tokens_file(addresses).read_text()
     yield (
         f"open the console (single-use sign-in link, valid for {sign_in_links.MINUTES} minutes)",
         sign_in_links.link(f"{addresses.service}/console", token, time.time()),
     )
-    yield "get a new sign-in link", f"{typed} console"
-    yield "invoke a function", f"""{typed} invoke hello '{{"name": "you"}}'"""
-    if Path(_NEW).exists():
-        yield f"deploy your changes in {_NEW}", f"{typed} deploy {shlex.quote(str(Path(_NEW).resolve()))}"
+    yield "get a new sign-in link", f"{program} console"
+    yield "invoke a function", f"""{program} invoke hello '{{"name": "you"}}'"""
+    if Path(_SAMPLE_FOLDER).exists():
+        yield (
+            f"deploy your changes in {_SAMPLE_FOLDER}",
+            f"{program} deploy {shlex.quote(str(Path(_SAMPLE_FOLDER).resolve()))}",
+        )
     else:
-        yield "create and deploy a function", f"{typed} init {_NEW} && {typed} deploy {_NEW}"
-    gated = shlex.quote(str(ROOT / "examples" / GATED))
-    yield "deploy a change that requires a second person's approval", f"{typed} deploy {gated}"
+        yield (
+            "create and deploy a function",
+            f"{program} init {_SAMPLE_FOLDER} && {program} deploy {_SAMPLE_FOLDER}",
+        )
+    gated = shlex.quote(str(ROOT / "examples" / GATED_EXAMPLE))
+    yield "deploy a change that requires a second person's approval", f"{program} deploy {gated}"
     yield "print the API token, for curl and scripts", f"cat {shlex.quote(str(tokens_file(addresses)))}"
-    yield "list all functions", f"{typed} ls"
-    yield "list all commands", f"{typed} --help"
+    yield "list all functions", f"{program} ls"
+    yield "list all commands", f"{program} --help"

@@ -19,7 +19,7 @@ from kn_lambda import local_platforms
 from kn_lambda.errors import Exit
 from kn_lambda.settings import state_folder
 from local.client import Client, selector
-from local.deploy import THIRD_PARTY, Deployment, Example
+from local.deploy import TENANT, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
@@ -154,7 +154,7 @@ async def eventually(condition, pause=0.05):
 
 async def objects(client, path, parser_id):
     """Return a function's objects of a kind."""
-    return (await client.api("GET", f"{path}?labelSelector={selector(THIRD_PARTY, parser_id)}"))["items"]
+    return (await client.api("GET", f"{path}?labelSelector={selector(TENANT, parser_id)}"))["items"]
 
 
 class Parser:

@@ -8,7 +8,7 @@ import pytest
 
 from kn_lambda.errors import Exit
 from local.client import SERVICES
-from local.deploy import THIRD_PARTY, DeployFailed
+from local.deploy import TENANT, DeployFailed
 from tests.e2e.conftest import eventually, objects
 from tests.e2e.test_main_path import HELLO, post
 
@@ -82,7 +82,7 @@ async def test_a_failed_build_makes_no_service_and_its_log_outlives_its_pod(pars
     await kn.sees(f"the last build failed: …{NO_PACKAGE}", f"get {parser.id}")
     await eventually(gone)
 
-    _, found = await reader.json(f"/builds?third_party_id={THIRD_PARTY}&parser_id={parser.id}&status=failed")
+    _, found = await reader.json(f"/builds?third_party_id={TENANT}&parser_id={parser.id}&status=failed")
     (build_id,) = (one["build_id"] for one in found["builds"])
     lines, outcome = read((await reader.log(build_id))[1])
     assert (outcome["status"], outcome["reason"]) == ("failed", "dependency_install")

@@ -5,7 +5,7 @@ import uuid
 
 import pytest
 
-from local.deploy import PREFIX, THIRD_PARTY
+from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -41,8 +41,8 @@ async def test_dead_letters_are_listed_and_replayed_to_the_function(function, ht
     headers = {
         "Ce-Specversion": "1.0",
         "Ce-Id": event,
-        "Ce-Type": f"{PREFIX}parser.start",
-        "Ce-Source": f"network.notifi.{THIRD_PARTY}",
+        "Ce-Type": f"{LEGACY_TYPE_PREFIX}parser.start",
+        "Ce-Source": f"network.notifi.{TENANT}",
         "Ce-Subject": function.id,
     }
     async with http.post(session.addresses.broker, json={"do": "fail"}, headers=headers) as response:

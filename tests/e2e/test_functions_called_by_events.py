@@ -7,7 +7,7 @@ import uuid
 import pytest
 
 from emulator.addresses import NAMESPACE
-from local.deploy import THIRD_PARTY
+from local.deploy import TENANT
 from tests.e2e.conftest import objects
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -17,7 +17,7 @@ PINGS = f"/apis/sources.knative.dev/v1/namespaces/{NAMESPACE}/pingsources"
 
 
 def invocation(kind, parser_id, payload, **said):
-    data = {"functionName": parser_id, "namespace": THIRD_PARTY, "payload": payload, **said}
+    data = {"functionName": parser_id, "namespace": TENANT, "payload": payload, **said}
     envelope = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "tests", "type": INVOKE + kind}
     envelope["datacontenttype"] = "application/json"  # a broker that delivers in binary mode needs it
     return {**envelope, "data": data}
@@ -72,7 +72,7 @@ async def test_a_schedule_runs_a_function_until_it_is_taken_away(function, clien
         change = invocation("x", function.id, {})
         change |= {
             "type": "io.knative.lambda.command.service.update",
-            "subject": f"{THIRD_PARTY}/{function.id}",
+            "subject": f"{TENANT}/{function.id}",
         }
         status, _, body = await post(
             http, session.addresses.service, {**change, "data": {"spec": {"schedules": schedules}}}

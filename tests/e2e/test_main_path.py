@@ -16,7 +16,7 @@ from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
 from emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.client import JOBS, SERVICES, selector
-from local.deploy import PREFIX, THIRD_PARTY
+from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 from local.progress import Phase
 from tests.e2e.conftest import eventually, new_parser, objects
 
@@ -30,11 +30,11 @@ async def post(http, session, suffix: str, parser_id: str, *, event_id: str | No
     headers = {
         "Ce-Specversion": "1.0",
         "Ce-Id": event_id or str(uuid.uuid4()),
-        "Ce-Type": PREFIX + suffix,
-        "Ce-Source": f"network.notifi.{THIRD_PARTY}",
+        "Ce-Type": LEGACY_TYPE_PREFIX + suffix,
+        "Ce-Source": f"network.notifi.{TENANT}",
         "Ce-Subject": parser_id,
     }
-    body = {"third_party_id": THIRD_PARTY, "parser_id": parser_id, **data}
+    body = {"third_party_id": TENANT, "parser_id": parser_id, **data}
     async with http.post(session.addresses.service, json=body, headers=headers) as response:
         return response.status, await response.json()
 
@@ -107,8 +107,8 @@ async def test_a_service_that_dies_between_two_events_and_in_an_update_goes_on(
     state = Path(session.data, "state", ".pulumi")
 
     async def start(parser):
-        ids = {"third_party_id": THIRD_PARTY, "parser_id": parser.id}
-        return await client.send(PREFIX + "build.start", data=ids, **ids)
+        ids = {"third_party_id": TENANT, "parser_id": parser.id}
+        return await client.send(LEGACY_TYPE_PREFIX + "build.start", data=ids, **ids)
 
     async def begun():
         traces = (*(state / "locks").rglob("*.json"), *(state / "stacks").rglob("*.json"))
@@ -142,14 +142,14 @@ async def test_kubectl_sees_the_function(function, session):
     kubectl = shutil.which("kubectl")
     if kubectl is None:
         pytest.skip("no kubectl on the PATH")
-    arguments = ["get", "ksvc,jobs,triggers", "-l", selector(THIRD_PARTY, function.id)]
+    arguments = ["get", "ksvc,jobs,triggers", "-l", selector(TENANT, function.id)]
     shown = await asyncio.to_thread(
         subprocess.run,
         [kubectl, "--kubeconfig", str(session.addresses.kubeconfig), "-n", NAMESPACE, *arguments],
         capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert shown.returncode == 0, shown.stderr
-    assert f"service.serving.knative.dev/lambda-{THIRD_PARTY}-{function.id}" in shown.stdout
+    assert f"service.serving.knative.dev/lambda-{TENANT}-{function.id}" in shown.stdout
     assert "job.batch/kaniko-build-" in shown.stdout
 
 
@@ -163,4 +163,4 @@ async def test_the_broker_hears_what_became_of_a_function(function, recorder):
             ),
             30,
         )
-        assert seen.attributes["subject"] == f"{THIRD_PARTY}/{function.id}"
+        assert seen.attributes["subject"] == f"{TENANT}/{function.id}"

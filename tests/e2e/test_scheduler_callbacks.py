@@ -7,7 +7,7 @@ import pytest_asyncio
 
 from emulator.addresses import BROKER, NAMESPACE
 from local.client import TRIGGERS
-from local.deploy import PREFIX, THIRD_PARTY
+from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -41,7 +41,7 @@ async def test_the_scheduler_hears_how_each_run_ended_also_when_it_was_away(
     good, bad = {"do": "parse", "block": 7}, {"do": "fail"}
     for data in ({"contextId": "good", **good}, {"contextId": "bad", **bad}, good):
         await client.send(
-            PREFIX + "parser.start", third_party_id=THIRD_PARTY, parser_id=function.id, data=data
+            LEGACY_TYPE_PREFIX + "parser.start", third_party_id=TENANT, parser_id=function.id, data=data
         )
     async with asyncio.timeout(60):
         told = [await scheduler.told.get() for _ in range(2)]

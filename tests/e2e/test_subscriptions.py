@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 
-from local.deploy import THIRD_PARTY
+from local.deploy import TENANT
 from tests.e2e.conftest import new_parser
 from tests.e2e.test_functions_called_by_events import invocation, post
 
@@ -30,7 +30,7 @@ async def test_an_event_starts_two_functions_and_the_answer_of_one_starts_the_ot
         parser = new_parser(tmp_path, client, recorder).write(code)
         await parser.deployment().deploy()
         event = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "tests"}
-        event |= {"type": "io.knative.lambda.command.service.update", "subject": f"{THIRD_PARTY}/{parser.id}"}
+        event |= {"type": "io.knative.lambda.command.service.update", "subject": f"{TENANT}/{parser.id}"}
         status, _, reply = await post(
             http, session.addresses.service, {**event, "data": {"spec": {"on": on}}}
         )
@@ -41,7 +41,7 @@ async def test_an_event_starts_two_functions_and_the_answer_of_one_starts_the_ot
         found = recorder.first(
             lambda seen: (
                 seen.type == "io.knative.lambda.response.success"
-                and seen.data["functionName"] == f"lambda-{THIRD_PARTY}-{tells}"
+                and seen.data["functionName"] == f"lambda-{TENANT}-{tells}"
                 and seen.data["result"]["body"]["got"] == kind
                 and seen.attributes.get("correlationid") == order
             )
@@ -54,16 +54,16 @@ async def test_an_event_starts_two_functions_and_the_answer_of_one_starts_the_ot
         deployed(SEND_ON, [{"type": "order.*", "source": "shop", "filters": [{"cesql": "EXISTS subject"}]}]),
     )
     paid = {"specversion": "1.0", "id": order, "source": "shop", "type": "order.paid", "subject": "17"}
-    paid |= {"thirdpartyid": THIRD_PARTY, "correlationid": order, "traceparent": f"00-{trace}-{'b' * 16}-01"}
+    paid |= {"thirdpartyid": TENANT, "correlationid": order, "traceparent": f"00-{trace}-{'b' * 16}-01"}
 
     token = (session.data / "api-token").read_text().strip()
     paid["data"] = {"order": order}
     status, _, reply = await post(http, session.addresses.service, paid, authorization=f"Bearer {token}")
 
-    assert (status, reply["takers"]) == (202, sorted(f"{THIRD_PARTY}/{each}" for each in (tells, sends_on)))
+    assert (status, reply["takers"]) == (202, sorted(f"{TENANT}/{each}" for each in (tells, sends_on)))
     told, last = await answer_to("order.paid", order), await answer_to("invoice.made", order)
     assert told.data["result"]["body"] == {"got": "order.paid", "from": "shop", "order": order}
-    source = f"io.knative.lambda/lambda-{THIRD_PARTY}-{sends_on}"
+    source = f"io.knative.lambda/lambda-{TENANT}-{sends_on}"
     assert last.data["result"]["body"] == {"got": "invoice.made", "from": source, "order": order}
     assert json.dumps([told.attributes, last.attributes]).count(trace) >= 2, "all of it is one trace"
 

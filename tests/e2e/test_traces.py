@@ -9,7 +9,7 @@ import secrets
 import pytest
 
 from local.client import JOBS, SERVICES
-from local.deploy import PREFIX, THIRD_PARTY
+from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 from tests.e2e.conftest import eventually, objects
 from tests.service.otlp import values
 
@@ -29,13 +29,13 @@ async def send(http, session, suffix, parser, traceparent):
     headers = {
         "Ce-Specversion": "1.0",
         "Ce-Id": secrets.token_hex(8),
-        "Ce-Type": PREFIX + suffix,
-        "Ce-Source": f"network.notifi.{THIRD_PARTY}",
+        "Ce-Type": LEGACY_TYPE_PREFIX + suffix,
+        "Ce-Source": f"network.notifi.{TENANT}",
         "Ce-Time": datetime.datetime.now(datetime.UTC).isoformat(),
         "Ce-Traceparent": traceparent,
         "Ce-Tracestate": STATE,
     }
-    data = {"third_party_id": THIRD_PARTY, "parser_id": parser}
+    data = {"third_party_id": TENANT, "parser_id": parser}
     async with http.post(session.addresses.broker, json=data, headers=headers) as response:
         assert response.status in (200, 202), await response.text()
 
@@ -57,7 +57,7 @@ async def called(client, http, session, parser, traceparent):
         "Host": (await eventually(urls))[0].split("://")[1].rstrip("/"),
         "Ce-Specversion": "1.0",
         "Ce-Id": secrets.token_hex(8),
-        "Ce-Type": PREFIX + "parser.start",
+        "Ce-Type": LEGACY_TYPE_PREFIX + "parser.start",
         "Ce-Source": "tests",
         "Ce-Traceparent": traceparent,
     }
@@ -103,7 +103,9 @@ def leaves(*names):
 
 async def test_a_functions_life_is_one_trace_through_every_part(session, client, collector, http, parser):
     trace, sender, caller = secrets.token_hex(16), secrets.token_hex(8), secrets.token_hex(8)
-    start, complete = (f"CloudEvents Process {PREFIX}build.{end}" for end in ("start", "complete"))
+    start, complete = (
+        f"CloudEvents Process {LEGACY_TYPE_PREFIX}build.{end}" for end in ("start", "complete")
+    )
     told = "CloudEvents Process io.knative.lambda.lifecycle.build.completed"
 
     await client.put_code(parser.write(CODE).folder, parser.id)

@@ -13,7 +13,7 @@ import pytest_asyncio
 from playwright.async_api import async_playwright
 
 from kn_lambda.errors import Exit
-from local.api_tokens import named_tokens
+from local.api_tokens import write_token_list
 from tests.browser.pages import CHROMIUM, FLAGS, MARKS
 
 pytestmark = MARKS
@@ -69,7 +69,7 @@ async def gated(session):
     addresses = await session.start_replica("gated", {"GATE_RULES": json.dumps(GATES)})
     yield addresses
     await session.stop_replica("gated")
-    named_tokens(addresses)  # without those of Vera and Ben
+    write_token_list(addresses)  # without those of Vera and Ben
 
 
 @pytest_asyncio.fixture(loop_scope="session")

@@ -13,11 +13,11 @@ from emulator.addresses import CONTEXT_BUCKET, Addresses
 from emulator.images import ImageConfig, ImageStore
 from kn_lambda.settings import resolve_settings
 from local import commands, stack, unused_images
-from local.api_tokens import named_tokens, tokens_file
+from local.api_tokens import tokens_file, write_token_list
 from local.processes import Session, StartFailed
 from local.settings import service_environment, tracing_environment
 
-OLD = time.time() - unused_images.KEPT_SECONDS - 60
+OLD = time.time() - unused_images.RETENTION_SECONDS - 60
 USED, YOUNG, SUPERSEDED = (hashlib.sha256(bytes(number)).hexdigest() for number in range(3))
 
 
@@ -41,14 +41,14 @@ async def test_a_second_platform_leaves_the_folder_of_a_running_one_alone(here):
 def test_tokens_stay_the_same_and_are_kept_from_others(here):
     own, second = (tokens_file(here, person).read_text().strip() for person in ("local", "reviewer"))
     named = [f"{own} name=local rights=deploy,approve", f"{second} name=reviewer rights=deploy,approve"]
-    assert named_tokens(here).read_text().splitlines() == named
+    assert write_token_list(here).read_text().splitlines() == named
     assert {file.stat().st_mode & 0o777 for file in Path(here.data).iterdir()} == {0o600}
 
 
 def test_its_user_finds_the_platform_without_a_configuration(here, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / "state")})
     tokens_file(here)
-    commands._note(here)
+    commands._register_platform(here)
     here.save()
     assert (resolve_settings({}, os.environ, tmp_path).server, Addresses.load(Path(here.data))) == (
         here.service,
@@ -75,7 +75,7 @@ def test_the_service_gets_nothing_of_the_users_own_environment_but_what_programs
 def test_states_name_the_kubeconfigs_of_the_folder_that_they_are_in(tmp_path, recorded, settled):
     inputs = {"kubeconfig": recorded, "namespace": "/a/b"}
     state = write(tmp_path / "state/.pulumi/stacks/a/fn.json", json.dumps(inputs))
-    stack.settle(tmp_path)
+    stack.rewrite_kubeconfig_paths(tmp_path)
     assert json.loads(state.read_text()) == inputs | {"kubeconfig": settled.replace("DATA", str(tmp_path))}
     assert os.listdir(state.parent) == ["fn.json"]
 

@@ -14,9 +14,9 @@ from rich.text import Text
 
 from kn_lambda.flags import build_parser
 from local import commands
-from local.deploy import missing
-from local.progress import Phase, Timeline, phase_table, renderer, visible
-from local.start_message import addresses_of, next_steps
+from local.deploy import find_mismatches
+from local.progress import Phase, Timeline, literal_text, phase_table, renderer
+from local.start_message import labeled_addresses, next_steps
 
 HOSTILE = "\x1b[31mred\x1b[0m [bold]x[/bold] \x1b]0;title\x07 \r\u202e [red]"
 SHOWN = r"\x1b[31mred\x1b[0m [bold]x[/bold] \x1b]0;title\x07 \r\u202e [red]"
@@ -75,7 +75,7 @@ def test_the_table_has_a_column_for_each_phase_that_somebody_reached():
 @given(st.text(st.characters(exclude_characters="\t\n\\")))
 @example("\x1b[2J\x9b31m")
 def test_every_text_can_be_read_back_from_the_terminal(text):
-    (console := screen()).print(visible(text), soft_wrap=True, end="")
+    (console := screen()).print(literal_text(text), soft_wrap=True, end="")
     escapes = re.compile(r"\\(x..|u....|U.{8}|r)")
     assert escapes.sub(lambda code: code[0].encode().decode("unicode_escape"), seen(console)) == text
 
@@ -101,7 +101,7 @@ def test_hostile_texts_are_shown_during_a_deployment_and_in_the_report(is_termin
     ],
 )
 def test_all_that_an_answer_lacks_is_named(expected, answer, texts):
-    assert missing(expected, answer) == texts
+    assert find_mismatches(expected, answer) == texts
 
 
 @pytest.mark.parametrize("is_made", [False, True])
@@ -110,7 +110,7 @@ def test_all_addresses_are_shown_and_every_command_to_copy_is_one_that_there_is(
     Path("mine" if is_made else "other").mkdir()
     (_, link), *steps = next_steps(here)
     shown = {here.broker, here.service, here.gateway, here.storage, here.api, here.data, link.split("#")[0]}
-    assert set(addresses_of(here).values()) == shown
+    assert set(labeled_addresses(here).values()) == shown
     assert ("/console#ticket=" in link, Path("api-token").read_text().strip() in link) == (True, False)
     assert any("init mine" in command for _, command in steps) != is_made
     for program, word, *rest in (shlex.split(part) for _, line in steps for part in line.split(" && ")):

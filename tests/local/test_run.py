@@ -20,8 +20,8 @@ from local import commands
 from local.client import Client
 from local.deploy import DeployFailed, Example
 from local.event_recorder import EventRecorder
-from local.examples import Examples, Step
-from local.restarts import Backoff, PlatformEnded, keep
+from local.examples import ExampleTracker, Step
+from local.restarts import Backoff, PlatformEnded, supervise
 from tests.emulator.eventing.conftest import binary, world  # noqa: F401 (a fixture)
 
 GO, PYTHON = {"hello-go", "block-size-go"}, {"hello", "block-summary"}
@@ -46,7 +46,7 @@ async def test_an_example_is_deployed_when_it_is_new_or_changed_but_not_over_wha
     function = {"revision": None}
     client = SimpleNamespace(addresses=here, function=mock.AsyncMock(return_value=function))
     for number, word in enumerate(story.split(), 1):
-        known = Examples(client, folder.with_name("examples.json"))
+        known = ExampleTracker(client, folder.with_name("examples.json"))
         if word.isupper():
             assert await known.steps([folder]) == {folder: Step[word]}, number
         if word in ("change", "edit"):
@@ -57,7 +57,7 @@ async def test_an_example_is_deployed_when_it_is_new_or_changed_but_not_over_wha
             shutil.copytree(folder, bucket, dirs_exist_ok=True)
             function.update(revision=number, phase="ready")
         if word == "DEPLOY":
-            await known.deployed("hello")
+            await known.record_deployed("hello")
 
 
 def test_a_folder_that_is_not_there_is_named_with_a_remedy(tmp_path):
@@ -82,11 +82,11 @@ async def test_compiled_examples_are_deployed_one_at_a_time_beside_the_others(mo
 
 
 async def test_an_example_is_decided_on_when_nobody_else_builds_since_its_user_may_deploy_it(monkeypatch):
-    monkeypatch.setattr(commands, "_LOOK_SECONDS", 0)
+    monkeypatch.setattr(commands, "_POLL_SECONDS", 0)
     example, platform = Example.load(commands.EXAMPLES / "hello"), mock.AsyncMock()
     platform.is_building.side_effect = [True, False]
     platform.steps.return_value = {example.folder: Step.LEAVE}
-    await commands._offer(example, platform, platform, Console(quiet=True))
+    await commands._sync_example(example, platform, platform, Console(quiet=True))
     assert [name for name, _, _ in platform.mock_calls] == ["is_building", "is_building", "steps"]
 
 
@@ -103,10 +103,10 @@ async def client(world, here):  # noqa: F811
 async def test_events_are_found_before_and_after_they_arrive_and_the_trigger_is_deleted(world, client):  # noqa: F811
     async with EventRecorder(client) as recorder:
         sent = await client.send("early", third_party_id="demo", parser_id="hello", data={"a": 1})
-        late = asyncio.create_task(recorder.first(lambda seen: seen.type == "late"))
+        late = asyncio.create_task(recorder.wait_for(lambda seen: seen.type == "late"))
         await world.post(broker=BROKER, type="late", body=b"no JSON")
         assert (await late).data == "no JSON"
-        early = await recorder.first(lambda seen: seen.type == "early")
+        early = await recorder.wait_for(lambda seen: seen.type == "early")
     assert (early.data, early.attributes["id"], world.store.list(TRIGGER)) == ({"a": 1}, sent, [])
 
 
@@ -128,7 +128,7 @@ async def test_a_part_that_ends_is_told_of_and_but_for_the_platform_started_agai
     session, told = mock.AsyncMock(log=lambda name: "/a.log", log_tail=lambda name, lines: "last words"), []
     session.ended.side_effect = [-signal.SIGKILL, 3, EOFError]
     with pytest.raises(EOFError if starts else PlatformEnded):
-        await keep(session, name, told.append, Backoff(0.001))
+        await supervise(session, name, told.append, Backoff(0.001))
     assert told[0] == f"the {label} exited (signal SIGKILL); the last lines of /a.log:\nlast words"
     assert session.start_again.mock_calls == [mock.call(name)] * starts
     assert told[1::3] == [f"restarting the {label} in {wait} s" for wait in (0.001, 0.002)][:starts]

@@ -16,7 +16,7 @@ import pytest_asyncio
 from components.manifests.dead_letters import refused_trigger
 from components.manifests.trigger import sink, trigger
 from local.client import SERVICES, TRIGGERS, Client, selector
-from local.deploy import PREFIX, THIRD_PARTY
+from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 from local.processes import Session
 from tests.node import relay
 from tests.rabbitmq.conftest import ARGS, eventually
@@ -37,7 +37,7 @@ def handler(event, context):
     return {"specversion": "1.0", "type": "invoice.made", "data": told}
 """
 UPDATE = "io.knative.lambda.command.service.update"
-START = f"{PREFIX}build.start"
+START = f"{LEGACY_TYPE_PREFIX}build.start"
 ANSWER = "io.knative.lambda.response.success"
 LETTERS = "/api/dlq/letters"
 BROKERS = TRIGGERS.replace("triggers", "brokers")
@@ -112,9 +112,13 @@ def wanting(name, type):
 
 async def send(broker, kind, **headers):
     """Post an event without a `time`, as simple senders do, and with an id that needs UTF-8."""
-    required = {"Ce-Specversion": "1.0", "Ce-Id": f"é-{secrets.token_hex(8)}", "Ce-Type": PREFIX + kind}
-    whose = {"Ce-Source": f"network.notifi.{THIRD_PARTY}", "Ce-Subject": PARSER}
-    data = {"third_party_id": THIRD_PARTY, "parser_id": PARSER}
+    required = {
+        "Ce-Specversion": "1.0",
+        "Ce-Id": f"é-{secrets.token_hex(8)}",
+        "Ce-Type": LEGACY_TYPE_PREFIX + kind,
+    }
+    whose = {"Ce-Source": f"network.notifi.{TENANT}", "Ce-Subject": PARSER}
+    data = {"third_party_id": TENANT, "parser_id": PARSER}
     async with (
         aiohttp.ClientSession() as http,
         http.post(broker.url, json=data, headers=required | whose | headers) as response,
@@ -126,7 +130,7 @@ async def built(client, broker, folder, code):
     """Have code built and rolled out; return the Knative Service when its newest revision is ready."""
 
     async def service():
-        path = f"{SERVICES}?labelSelector={selector(THIRD_PARTY, PARSER)}"
+        path = f"{SERVICES}?labelSelector={selector(TENANT, PARSER)}"
         return next(iter((await client.api("GET", path))["items"]), {})
 
     def ready(found):
@@ -151,7 +155,7 @@ async def test_a_function_is_built_called_and_built_anew(platform, broker, witne
         for one in (await client.api("GET", TRIGGERS))["items"]:
             broker.subscribe(one, one["spec"]["subscriber"]["uri"])
         function = await built(client, broker, folder, CODE.format(1))
-        mine = f"{TRIGGERS}?labelSelector={selector(THIRD_PARTY, PARSER)}"
+        mine = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
         async with asyncio.timeout(30):
             while not (own := (await client.api("GET", mine))["items"]):
                 await asyncio.sleep(0.1)
@@ -181,11 +185,11 @@ async def test_an_event_that_a_function_asks_for_starts_it(platform, broker, wit
         function = await built(client, broker, folder, TAKES)
         async with aiohttp.ClientSession() as http:
             command = {"Ce-Specversion": "1.0", "Ce-Id": "on", "Ce-Type": UPDATE, "Ce-Source": "ci"}
-            command["Ce-Subject"] = f"{THIRD_PARTY}/{PARSER}"
+            command["Ce-Subject"] = f"{TENANT}/{PARSER}"
             spec = {"spec": {"on": ["order.paid"]}}
             async with http.post(platform.addresses.service, json=spec, headers=command) as response:
                 assert response.status == 200, await response.text()
-        mine = f"{TRIGGERS}?labelSelector={selector(THIRD_PARTY, PARSER)}"
+        mine = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
         (own,) = (await client.api("GET", mine))["items"]
         broker.subscribe(own, function["status"]["url"], proxy=platform.addresses.gateway)
         broker.subscribe(wanting("answers", "invoice.made"), dead_letters)
@@ -239,7 +243,7 @@ def test_refused_events_are_dead_letters_and_their_replay_reaches_the_function(
 ):
     letters = start()
     quick = {"retry": 1, "backoffPolicy": "exponential", "backoffDelay": "PT0.1S", "timeout": "PT30S"}
-    kind, body = f"{PREFIX}parser.start", b'{ "do": "validation" }'
+    kind, body = f"{LEGACY_TYPE_PREFIX}parser.start", b'{ "do": "validation" }'
     broker.deliver(quick, str(letters.client.base_url))
     broker.subscribe(wanting("function", kind), f"http://127.0.0.1:{function.port}")
     broker.subscribe(refused_trigger("b", "n"), str(letters.client.base_url))

@@ -11,7 +11,7 @@ import re
 import pytest
 
 from automation.source.languages import LANGUAGES
-from local.deploy import missing
+from local.deploy import find_mismatches
 from tests.runtimes.conftest import by_language
 from tests.runtimes.process import EVENT, INVALID, JSON
 from tests.runtimes.toolchains import ROOT, toolchains
@@ -22,7 +22,7 @@ from tests.runtimes.versions import Missing
 def test_an_example_answers_as_expected_and_a_greeting_needs_no_data(run, name):
     function = run(folder := ROOT / "examples" / name)
     event, expected = (json.loads((folder / file).read_text()) for file in ("event.json", "expected.json"))
-    assert missing(expected, function.send(event).data) == []
+    assert find_mismatches(expected, function.send(event).data) == []
     for nothing in (None, b"null", "\ufeff".encode()) if name.startswith("hello") else ():
         reply = function.request("POST", "/", nothing, EVENT | JSON)
         assert reply.result == {"greeting": "Hello, world!", "received": {}}

@@ -6,7 +6,7 @@ import pytest
 
 from emulator.addresses import ACCESS_KEY, SECRET_KEY
 from local.client import JOBS, Client, selector
-from local.deploy import THIRD_PARTY, Deployment, Example
+from local.deploy import TENANT, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.automation.adapters.test_ecr import REGISTRY, address
@@ -45,9 +45,9 @@ async def test_a_function_is_built_for_ecr_from_a_context_elsewhere(client, tmp_
         deployment = Deployment(Example(folder, {"say": "hello"}, {}), client, recorder, lambda _: None)
         await deployment.deploy()
         await deployment.call()
-    assert deployment.answer == {"said": "hello"}
+    assert deployment.result == {"said": "hello"}
 
-    (job,) = (await client.api("GET", f"{JOBS}?labelSelector={selector(THIRD_PARTY, 'apart')}"))["items"]
+    (job,) = (await client.api("GET", f"{JOBS}?labelSelector={selector(TENANT, 'apart')}"))["items"]
     pod = job["spec"]["template"]["spec"]
     assert pod["initContainers"][0]["name"] == "context"
     assert "secretKeyRef" not in json.dumps(pod["containers"])

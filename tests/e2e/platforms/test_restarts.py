@@ -14,7 +14,7 @@ from kn_lambda import restoration
 from kn_lambda.client import Service
 from kn_lambda.settings import Settings
 from local.client import JOBS, SERVICES, TRIGGERS, Client
-from local.deploy import THIRD_PARTY, Deployment, Example
+from local.deploy import TENANT, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.conftest import new_parser, objects
@@ -45,7 +45,7 @@ async def answers(functions, client):
             Deployment(Example(one.folder, {}, {}), client, recorder, lambda _: None) for one in functions
         ]
         await asyncio.gather(*(one.call() for one in calls))
-    return [one.answer for one in calls]
+    return [one.result for one in calls]
 
 
 async def specs(client):
@@ -66,7 +66,7 @@ async def lose_and_restore(functions, session, client):
         done = await asyncio.to_thread(lambda: list(restoration.run_plans(service, planned)))
         again = await asyncio.to_thread(restoration.load_plans, service)
     assert [one["action"] for one in (*planned, *done, *again)] == ["heal"] * 2 + ["none"] * 4
-    revisions = [(await client.function(THIRD_PARTY, one.id))["revision"] for one in functions]
+    revisions = [(await client.function(TENANT, one.id))["revision"] for one in functions]
     assert sorted(revisions) == [1, 2], "one was built again"
 
 
