@@ -1,12 +1,15 @@
 """The sidecar of a build: watches the build container and sends the result to the Broker.
 
-It reads the pod through the Kubernetes API (permissions: get pods and pods/log in its namespace),
-decides with `pod_status`, and retries build.complete or build.failed until the Broker accepts it. It does
-not depend on the service; they share only the event. It uses the standard library only, because it runs
-beside every build in 128 MiB.
+It reads the pod through the Kubernetes API, which requires `get` on pods and pods/log in its namespace. It
+retries build.complete or build.failed until the Broker accepts the event. It shares only that event with the
+control plane. It uses only the standard library, because it runs with every build in 128 MiB.
 
-Modules, lowest first: `build_log` (cleans its end, pure), `failures` (classifies failures, pure),
-`pod_status` (evaluates the pod's status, pure), `events` (creates the CloudEvent, pure), `settings`, `stop`
-(SIGTERM), `kubernetes` and `event_sender` (clients), `watcher` (the loop).
-`trial` has the programs of a trial's pod.
+Modules, lowest layer first:
+- `build_log`, `failures`, `pod_status` and `events` clean the log, classify failures, evaluate the pod and
+  create the CloudEvent. They are pure.
+- `settings` and `stop` handle configuration and SIGTERM.
+- `kubernetes` and `event_sender` are HTTP clients.
+- `watcher` is the main loop.
+
+`trial` contains the programs that run in a replay test's pod.
 """

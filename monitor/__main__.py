@@ -12,10 +12,10 @@ from contextlib import closing
 from functools import partial
 
 from monitor import event_sender, logs, scan
-from monitor.events import message
+from monitor.events import build_message
 from monitor.kaniko import pushed_digest
 from monitor.kubernetes import PodReader
-from monitor.pod_status import CalledOff, Verdict
+from monitor.pod_status import Cancelled, Verdict
 from monitor.scan import Scanner
 from monitor.settings import InvalidSettings, Settings, settings_from
 from monitor.stop import Stop
@@ -51,29 +51,29 @@ def _run(settings: Settings, reader: PodReader, stop: Stop) -> int:
     scanner = Scanner(settings.scan, reader, stop) if settings.scan else None
     file, image = settings.pushed_file, settings.pushed_image
     pushed = partial(pushed_digest, file, image) if file else lambda: None
-    ending = Watcher(reader, settings.rules, stop, pushed).watch()
-    succeeded = isinstance(ending.result, Verdict) and ending.result.diagnosis is None
+    outcome = Watcher(reader, settings.rules, stop, pushed).watch()
+    succeeded = isinstance(outcome.result, Verdict) and outcome.result.diagnosis is None
     if scanner and not succeeded:
-        scanner.end()
-    if ending.result is None:
+        scanner.cancel()
+    if outcome.result is None:
         _log.error("stopped while the build was running; its result is unknown")
         return 1
-    if isinstance(ending.result, CalledOff):
-        _log.info("nothing to report", extra={"why": ending.result.why})
+    if isinstance(outcome.result, Cancelled):
+        _log.info("nothing to report", extra={"why": outcome.result.why})
         return 0
-    pod_uid = ending.pod_uid or f"{settings.pod_namespace}/{settings.pod_name}"
-    image = scan.by_digest(settings.pushed_image, ending.result.image_digest)
+    pod_uid = outcome.pod_uid or f"{settings.pod_namespace}/{settings.pod_name}"
+    image = scan.by_digest(settings.pushed_image, outcome.result.image_digest)
     scanned = scanner.scan(image) if scanner and succeeded else None
-    event = message(
+    event = build_message(
         settings.build,
-        ending.result,
+        outcome.result,
         pod_uid=pod_uid,
         pod_name=settings.pod_name,
-        log=ending.log,
-        cache_hits=ending.cache_hits,
+        log=outcome.log,
+        cache_hits=outcome.cache_hits,
         scan=scanned,
     )
-    diagnosis = ending.result.diagnosis
+    diagnosis = outcome.result.diagnosis
     _log.info("the build has ended", extra={"reason": diagnosis.reason if diagnosis else "success"})
     return 0 if event_sender.deliver(settings.broker_url, event, stop) else 1
 

@@ -3,11 +3,11 @@
 import re
 
 READ_LINES = 1000
-"""Lines in which the cause of a failure is looked for: npm prints 100 lines of help after it."""
+"""Number of lines searched for the cause of a failure. npm prints 100 lines of help after it."""
 READ_BYTES = 64 * 1024
 MAX_LINES = 100
 MAX_BYTES = 8 * 1024
-"""Maximum length of the end that is sent with the event."""
+"""Maximum size of the log tail that is sent with the event."""
 MASK = "***"
 
 _ANSI = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_]|[ -/]+[0-~])")
@@ -38,7 +38,7 @@ def clean(text: str) -> str:
     text = _ANSI.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
     text = _USAGE.sub("", text)
     text = _CONTROL.sub("", text)
-    text = _JWT.sub(lambda found: MASK if found["rest"] else found[0], text)
+    text = _JWT.sub(lambda match: MASK if match["rest"] else match[0], text)
     for pattern in _SECRETS:
         text = pattern.sub(MASK, text)
     return _NAMED_SECRET.sub(rf"\g<1>{MASK}", text)
@@ -51,9 +51,9 @@ def tail(log: str, *, max_bytes: int = MAX_BYTES) -> str:
     return raw[-max_bytes:].decode("utf-8", "ignore")
 
 
-def end(raw: bytes) -> bytes:
-    """Return the end that is searched, without a cut first line: masking might miss a part of a secret."""
+def search_window(raw: bytes) -> bytes:
+    """Return the tail to search, without a partial first line, whose secrets could escape masking."""
     if len(raw) <= READ_BYTES:
         return raw
-    kept = raw[-READ_BYTES:]
-    return kept[kept.find(b"\n") + 1 :]
+    window = raw[-READ_BYTES:]
+    return window[window.find(b"\n") + 1 :]

@@ -1,8 +1,9 @@
-"""`python -m monitor.caller`: calls the function beside it once, for as long as that takes.
+"""`python -m monitor.caller`: invokes the function in the same pod once.
 
-It runs in the pod of a run's Job and gets the event from CALL. The answer goes to the Broker, as that of any
-other call that nobody waits for, and to the log as one line, where the platform finds it. The exit status is
-that of the call: 0 if it went well, 1 if it failed, 2 if the function gave no answer.
+It runs in the pod of a Job and reads the event from CALL. The response goes to the Broker, like that of any
+asynchronous invocation. It is also logged as one line, where the platform reads it.
+
+The exit status is 0 if the invocation succeeded, 1 if it failed, and 2 if the function did not respond.
 """
 
 import http.client
@@ -17,9 +18,9 @@ from monitor import event_sender, logs
 from monitor.events import Message
 from monitor.stop import Stop
 
-ANSWERED = "the function answered"
+RESPONSE_LOG_MESSAGE = "the function answered"
 MAX_BODY_BYTES = 256 * 1024
-"""Longest answer in the log; of a longer one only the beginning, as the Broker gets it whole."""
+"""Maximum size of the logged response. The Broker receives the complete response."""
 
 _NAMESPACE = uuid.uuid5(uuid.NAMESPACE_DNS, "runs.notifi.network")
 _STRUCTURED = "application/cloudevents+json"
@@ -29,24 +30,24 @@ _log = logging.getLogger("monitor.caller")
 
 
 def main(environ: Mapping[str, str]) -> int:
-    """Call the function, and return the exit status."""
+    """Invoke the function, and return the exit status."""
     stop = Stop()
     stop.install()
     logs.configure(None)
     try:
-        status, headers, body = call(environ)
+        status, headers, body = invoke(environ)
     except (OSError, http.client.HTTPException) as error:
         _log.error("the function did not respond", extra={"error": f"{type(error).__name__}: {error}"})
         return 2
     text = body[:MAX_BODY_BYTES].decode("utf-8", "replace")
-    _log.info(ANSWERED, extra={"status": status, "body": text, "cut": len(body) > MAX_BODY_BYTES})
+    _log.info(RESPONSE_LOG_MESSAGE, extra={"status": status, "body": text, "cut": len(body) > MAX_BODY_BYTES})
     if url := environ.get("BROKER_URL", ""):
         event_sender.deliver(url, Message(_attributes(headers, environ), body), stop)
     return 0 if status < 400 else 1
 
 
-def call(environ: Mapping[str, str]) -> tuple[int, dict[str, str], bytes]:
-    """Send the event to the function of this pod; return status, headers and body of its answer."""
+def invoke(environ: Mapping[str, str]) -> tuple[int, dict[str, str], bytes]:
+    """Send the event to this pod's function. Return the response's status, headers and body."""
     host, port = environ.get("HOST") or "127.0.0.1", int(environ.get("PORT") or _PORT)
     timeout = float(environ["TIMEOUT_SECONDS"]) + _MARGIN_SECONDS
     connection = http.client.HTTPConnection(host, port, timeout=timeout)
@@ -63,11 +64,15 @@ def call(environ: Mapping[str, str]) -> tuple[int, dict[str, str], bytes]:
 
 
 def _attributes(headers: Mapping[str, str], environ: Mapping[str, str]) -> dict[str, str]:
-    """Return the answer's headers as those of an event; its id is the same if it is sent twice."""
+    """Return the response's CloudEvent headers, with a deterministic ID for deduplication."""
     event = json.loads(environ["CALL"])
-    own = {name: value for name, value in headers.items() if name.startswith("ce-") or name == "content-type"}
-    return own | {
-        "ce-id": str(uuid.uuid5(_NAMESPACE, f"{event['source']} {event['id']} {own.get('ce-type')}"))
+    event_headers = {
+        name: value for name, value in headers.items() if name.startswith("ce-") or name == "content-type"
+    }
+    return event_headers | {
+        "ce-id": str(
+            uuid.uuid5(_NAMESPACE, f"{event['source']} {event['id']} {event_headers.get('ce-type')}")
+        )
     }
 
 

@@ -16,13 +16,13 @@ TIMEOUT_SECONDS = 10.0
 FIRST_DELAY_SECONDS = 0.25
 MAX_DELAY_SECONDS = 30.0
 
-_RETRIED_AS_USUAL = frozenset({404, 408, 425, 429})
+_TRANSIENT_CLIENT_ERRORS = frozenset({404, 408, 425, 429})
 """Client errors that are retried without delay. A Broker that is not ready yet returns 404."""
 _log = logging.getLogger("monitor.event_sender")
 
 
 @dataclass(frozen=True)
-class Answer:
+class DeliveryResult:
     """Response to one attempt."""
 
     status: int | None
@@ -32,14 +32,18 @@ class Answer:
     """Seconds to wait before the next attempt, as requested by the Broker."""
 
     @property
-    def taken(self) -> bool:
+    def is_accepted(self) -> bool:
         """Whether the Broker accepted the event."""
         return self.status is not None and 200 <= self.status < 300
 
     @property
-    def refused(self) -> bool:
+    def is_rejected(self) -> bool:
         """Whether the Broker rejected the event itself. Only a change of the Broker can help."""
-        return self.status is not None and 300 <= self.status < 500 and self.status not in _RETRIED_AS_USUAL
+        return (
+            self.status is not None
+            and 300 <= self.status < 500
+            and self.status not in _TRANSIENT_CLIENT_ERRORS
+        )
 
 
 def deliver(url: str, message: Message, stop: Stop) -> bool:
@@ -47,45 +51,46 @@ def deliver(url: str, message: Message, stop: Stop) -> bool:
 
     After a stop request there is one last attempt. Return whether it succeeded.
     """
-    tries = 0
+    attempts = 0
     while True:
-        last = stop.requested
-        answer = post(url, message)
-        tries += 1
-        if answer.taken:
+        is_last_attempt = stop.requested
+        result = post(url, message)
+        attempts += 1
+        if result.is_accepted:
             _log.info(
-                "the Broker accepted the event", extra={"event_id": message.headers["ce-id"], "tries": tries}
+                "the Broker accepted the event",
+                extra={"event_id": message.headers["ce-id"], "tries": attempts},
             )
             return True
-        pause = delay_seconds(tries, answer, random.random())  # noqa: S311  jitter needs no secrecy
+        pause = delay_seconds(attempts, result, random.random())  # noqa: S311  jitter needs no secrecy
         _log.log(
-            logging.ERROR if answer.refused or last else logging.WARNING,
+            logging.ERROR if result.is_rejected or is_last_attempt else logging.WARNING,
             "the Broker did not accept the event",
             extra={
-                "status": answer.status,
-                "error": answer.detail,
-                "tries": tries,
+                "status": result.status,
+                "error": result.detail,
+                "tries": attempts,
                 "pause_s": round(pause, 2),
             },
         )
-        if last:
+        if is_last_attempt:
             return False
         stop.wait(pause)
 
 
-def delay_seconds(tries: int, answer: Answer, jitter: float) -> float:
+def delay_seconds(attempts: int, result: DeliveryResult, jitter: float) -> float:
     """Return the pause in seconds after a number of attempts. `jitter` is from 0 to 1.
 
     The pause doubles from 0.25 s to 30 s, minus up to half of it as jitter. It is at least the time that
     the Broker requested, but at most 30 s. Rejected events are retried as well, every 30 s, in case the
     Broker is repaired.
     """
-    ceiling = MAX_DELAY_SECONDS if answer.refused else FIRST_DELAY_SECONDS * 2.0 ** min(tries - 1, 20)
+    ceiling = MAX_DELAY_SECONDS if result.is_rejected else FIRST_DELAY_SECONDS * 2.0 ** min(attempts - 1, 20)
     pause = min(ceiling, MAX_DELAY_SECONDS) * (1 - jitter / 2)
-    return min(max(pause, answer.retry_after_seconds), MAX_DELAY_SECONDS)
+    return min(max(pause, result.retry_after_seconds), MAX_DELAY_SECONDS)
 
 
-def post(url: str, message: Message) -> Answer:
+def post(url: str, message: Message) -> DeliveryResult:
     """Send the event once."""
     parts = urlsplit(url)
     host, target = parts.hostname or "", parts.path or "/"
@@ -102,10 +107,12 @@ def post(url: str, message: Message) -> Answer:
         response = connection.getresponse()
         detail = response.read(256).decode("utf-8", "replace")
     except (OSError, http.client.HTTPException) as error:
-        return Answer(None, f"{type(error).__name__}: {error}")
+        return DeliveryResult(None, f"{type(error).__name__}: {error}")
     finally:
         connection.close()
-    return Answer(response.status, detail, retry_after(response.getheader("Retry-After"), time.time()))
+    return DeliveryResult(
+        response.status, detail, retry_after(response.getheader("Retry-After"), time.time())
+    )
 
 
 def retry_after(header: str | None, now: float) -> float:

@@ -18,7 +18,7 @@ SCHEMAS = "io.knative.lambda:/schemas/"
 """Path of the data's schema on the automation service."""
 
 _NAMESPACE = uuid.uuid5(uuid.NAMESPACE_DNS, "build.notifi.network")
-_KEPT = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
+_UNESCAPED_BYTES = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
 
 
 @dataclass(frozen=True)
@@ -29,7 +29,7 @@ class Message:
     body: bytes
 
 
-def message(
+def build_message(
     build: Build,
     verdict: Verdict,
     *,
@@ -105,11 +105,11 @@ def _failure(diagnosis: Diagnosis, verdict: Verdict, log: str) -> dict[str, Any]
     }
 
 
-def _timestamp(moment: datetime.datetime) -> str:
-    return moment.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+def _timestamp(value: datetime.datetime) -> str:
+    return value.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def _quote(value: str) -> str:
     """Percent-encode an attribute for a header, as the HTTP binding requires."""
     raw = value.encode("utf-8", "replace")
-    return "".join(chr(byte) if byte in _KEPT else f"%{byte:02X}" for byte in raw)
+    return "".join(chr(byte) if byte in _UNESCAPED_BYTES else f"%{byte:02X}" for byte in raw)

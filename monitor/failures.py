@@ -30,7 +30,7 @@ class Reason(enum.StrEnum):
     REGISTRY_ACCESS = "registry_access"
     NEVER_SCHEDULED = "never_scheduled"
     EVICTED = "evicted"
-    """The cluster removed the pod: twice for others or with its node, or once because it took too much."""
+    """The cluster removed the pod: twice by preemption or node loss, or once for exceeding a limit."""
     LOST = "lost"
     """Set by the platform, not by the monitor: the build's result is unknown."""
     ERROR = "error"
@@ -53,9 +53,9 @@ class Diagnosis:
     message: str
 
 
-# Compiled only for failed builds: every build has a monitor, and most succeed. The service searches logs,
-# too, so atomic groups and bounded repetitions keep the time linear.
-_BUILDER = (
+# Compiled only for failed builds, because every build has a monitor and most builds succeed. The control
+# plane also searches logs, so atomic groups and bounded repetitions keep the time linear.
+_BUILDER_RULES = (
     (
         Reason.REGISTRY_ACCESS,
         r"push permission|push(?:ing)? image|failed to push|TOOMANYREQUESTS|no basic auth credentials"
@@ -84,7 +84,7 @@ _OUT_OF_MEMORY = (
     r"(?i)^(.*(?:signal: killed|killed signal terminated|SIGKILL|heap out of memory|cannot allocate memory).*"
     r"|MemoryError\b.*|Killed)$"
 )
-_INSTALLERS = (
+_INSTALLER_PATTERNS = (
     # Compilers called by installers, and failing scripts.
     r"^(?:npm \S+ )?(\S+:\d+:\d+: (?:fatal )?error: .+)",
     r"^(?:npm \S+ )?gyp ERR! stack (Error: .+)",
@@ -127,20 +127,20 @@ _INSTALLERS = (
     r"^(ERROR: (?!Ignored |Could not find a version|Failed to build|Could not build).+)",
     r"^(error (?!Command failed|Found incompatible).+)",
 )
-_TOOLS = (
+_TOOL_RULES = (
     (Reason.OOM, _OUT_OF_MEMORY),
     (Reason.DEPENDENCY_INSTALL, r"^(\S+\.go:\d+:\d+: (?:missing go\.sum entry|no required module)[^;\n]+)"),
     (Reason.ERROR, r"^((?:vet: )?\S+\.go:\d+:\d+: .+)"),
     (Reason.ERROR, r"^(\S+\.[cm]?tsx?(?::\d+:\d+(?::| -)|\(\d+,\d+\):) error.+)"),
     (Reason.ERROR, r"^(error: the script build .+)"),
-    *((Reason.DEPENDENCY_INSTALL, pattern) for pattern in _INSTALLERS),
+    *((Reason.DEPENDENCY_INSTALL, pattern) for pattern in _INSTALLER_PATTERNS),
 )
 """Messages of tools in Dockerfile commands. The first matching rule counts; its groups are the message."""
 
-_BUILDERS_LOG = re.compile(r"^(?:INFO|WARN|DEBU|TRAC|ERRO)\w*\[\d+\] ?")
+_BUILDER_LOG_PREFIX = re.compile(r"^(?:INFO|WARN|DEBU|TRAC|ERRO)\w*\[\d+\] ?")
 _COMMAND_FAILED = re.compile(r"^(?:error building .*)?\bexit status \d+$")
 """The builder's last line for a failed command, whose own message comes earlier."""
-_INSTALLS = re.compile(
+_INSTALL_COMMAND = re.compile(
     r"\b(?:pip3?|uv|npm|yarn|pnpm|corepack) |\bgo (?:mod|build|get|install)\b|subprocess-exited"
 )
 _FRAME = re.compile(r"^[\s│├╰─▶\u00d7➤·]*(?:YN0000: │ \S+ STD(?:OUT|ERR)\s+|\S+ (?:pre|post)?install:\s*)?")
@@ -150,7 +150,7 @@ _CAUSE = re.compile(r"^ *(?:╰─▶|Caused by:) (.+(?:\n {6}\S.*)*)", re.MULTI
 _PREFIX = re.compile(
     r"^(?:npm (?:ERR!|error) )?(?:(?:404|notarget|enoent|notsup|JSON\.parse) +)?", re.MULTILINE
 )
-_WHERE = re.compile(
+_FAILED_TARGET = re.compile(
     r"^(?:(?:ERROR|error): )?Failed (?:building wheel for|to build) [`']?([^\s`']+)"
     r"|^npm \S+ command sh -c (.+)",
     re.MULTILINE,
@@ -162,41 +162,43 @@ def classify(log: str, exit: Exit) -> Diagnosis:
     """Classify the failure of a container with an exit code other than 0."""
     if exit.reason == "OOMKilled" or exit.code == OOM_EXIT_CODE:
         return Diagnosis(Reason.OOM, f"the build was killed with exit code {exit.code}: out of memory")
-    text = _CAUSE.sub(lambda found: f"cause: {' '.join(found[1].split())}", clean(f"{log}\n{exit.message}"))
+    text = _CAUSE.sub(lambda match: f"cause: {' '.join(match[1].split())}", clean(f"{log}\n{exit.message}"))
     unframed = (_FRAME.sub("", raw).rstrip()[:MAX_LINE_CHARACTERS] for raw in text.split("\n"))
     lines = list(filter(None, unframed))[-READ_LINES:]
     # The builder logs more only after a successful command, so the failed command's output is after its last
     # line.
-    start = max((number for number, line in enumerate(lines, 1) if _BUILDERS_LOG.match(line)), default=0)
-    said = [line for line in lines[start:] if not _COMMAND_FAILED.match(line)]
+    start = max(
+        (number for number, line in enumerate(lines, 1) if _BUILDER_LOG_PREFIX.match(line)), default=0
+    )
+    output = [line for line in lines[start:] if not _COMMAND_FAILED.match(line)]
     if not (lines and _COMMAND_FAILED.match(lines[-1])):
-        for line in reversed(said):
-            for reason, pattern in _BUILDER:
+        for line in reversed(output):
+            for reason, pattern in _BUILDER_RULES:
                 if re.search(pattern, line, re.IGNORECASE):
-                    return Diagnosis(reason, _sentence(exit, line))
-    whole = "\n".join([*said, ""])
-    for reason, pattern in _TOOLS:
-        if found := re.search(pattern, whole, re.MULTILINE):
-            why = "out of memory: " if reason is Reason.OOM else ""
-            return Diagnosis(reason, _sentence(exit, why + _joined(found, whole)))
+                    return Diagnosis(reason, _failure_message(exit, line))
+    output_text = "\n".join([*output, ""])
+    for reason, pattern in _TOOL_RULES:
+        if match := re.search(pattern, output_text, re.MULTILINE):
+            prefix = "out of memory: " if reason is Reason.OOM else ""
+            return Diagnosis(reason, _failure_message(exit, prefix + _join_message(match, output_text)))
     # No rule matches: use the last line of output, or the command if there is none.
-    words = [*lines[:start][-1:], *said]
-    reason = Reason.DEPENDENCY_INSTALL if any(map(_INSTALLS.search, words)) else Reason.ERROR
-    last = words[-1] if words else exit.reason.strip() or "no output"
-    return Diagnosis(reason, _sentence(exit, _BUILDERS_LOG.sub("", last)))
+    candidates = [*lines[:start][-1:], *output]
+    reason = Reason.DEPENDENCY_INSTALL if any(map(_INSTALL_COMMAND.search, candidates)) else Reason.ERROR
+    last = candidates[-1] if candidates else exit.reason.strip() or "no output"
+    return Diagnosis(reason, _failure_message(exit, _BUILDER_LOG_PREFIX.sub("", last)))
 
 
-def _joined(found: re.Match[str], said: str) -> str:
+def _join_message(match: re.Match[str], output: str) -> str:
     """Join the lines of a message, and prepend the package unless they name it."""
-    lines = _PREFIX.sub("", "\n".join(group.strip() for group in found.groups() if group))
+    lines = _PREFIX.sub("", "\n".join(group.strip() for group in match.groups() if group))
     text = re.sub(r"(?<![.:;,])\n(?!\()", ", ", lines)
     if version := re.search(r"==([^\s=]+)$", text):
-        python = re.search(rf"(?<= ){re.escape(version[1])} (Requires-Python [^;\n]+)", said)
+        python = re.search(rf"(?<= ){re.escape(version[1])} (Requires-Python [^;\n]+)", output)
         return f"{text} ({python[1]})" if python else text
-    where = _WHERE.search(said)
-    name = where and (where[1] or where[2])
+    target = _FAILED_TARGET.search(output)
+    name = target and (target[1] or target[2])
     return f"{text} (in {name})" if name and name not in text else text
 
 
-def _sentence(exit: Exit, line: str) -> str:
+def _failure_message(exit: Exit, line: str) -> str:
     return f"the build failed with exit code {exit.code}: {' '.join(line.split())}"[:MAX_MESSAGE_CHARACTERS]

@@ -1,4 +1,4 @@
-"""What Kaniko itself tells of a build: the images that it has pushed, and hits of its cache."""
+"""Reads Kaniko's own build results: the pushed images and the cache hits."""
 
 import json
 import os
@@ -28,11 +28,10 @@ def cache_hits(log: str) -> int:
 
 
 def pushed_digest(file: Path, image: str) -> str | None:
-    """Return the digest under which Kaniko has pushed the image; None if it has not yet.
+    """Return the digest under which Kaniko pushed the image; None if it has not yet.
 
-    Kaniko writes a list of what it has pushed, also of layers for its cache. Kubernetes shows the end of a
-    container up to a second later. Commands of the build can write to the folder too, so the file may be
-    anything.
+    Kaniko lists everything it pushes, including cache layers. This is up to a second faster than the
+    container status. Build commands can also write to the folder, so the file is untrusted.
     """
     for line in _read(file).splitlines():
         try:

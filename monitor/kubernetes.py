@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
-from monitor.build_log import READ_BYTES, READ_LINES, end
+from monitor.build_log import READ_BYTES, READ_LINES, search_window
 
 TIMEOUT_SECONDS = 10.0
 MAX_POD_BYTES = 4 * 1024 * 1024
-_PIECE = 16 * 1024
+_CHUNK_BYTES = 16 * 1024
 
 
 class ApiUnavailable(Exception):
@@ -46,18 +46,18 @@ class PodReader:
         """Return the end of the container's log. Raises PodGone or ApiUnavailable."""
         query = urlencode({"container": container, "tailLines": READ_LINES})
         response = self._get(f"{self._path}/log?{query}")
-        kept = b""
+        buffer = b""
         try:
-            while piece := response.read(_PIECE):
-                kept += piece
-                if len(kept) > 2 * READ_BYTES:
-                    kept = end(kept)
+            while chunk := response.read(_CHUNK_BYTES):
+                buffer += chunk
+                if len(buffer) > 2 * READ_BYTES:
+                    buffer = search_window(buffer)
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()
             raise ApiUnavailable(f"the log cannot be read: {error}") from error
-        return end(kept).decode("utf-8", "replace")
+        return search_window(buffer).decode("utf-8", "replace")
 
-    def beginning(self, container: str, limit: int) -> str:
+    def log_head(self, container: str, limit: int) -> str:
         """Return the first `limit` bytes of the container's log. Raises PodGone or ApiUnavailable."""
         query = urlencode({"container": container, "limitBytes": limit})
         response = self._get(f"{self._path}/log?{query}")

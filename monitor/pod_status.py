@@ -31,8 +31,8 @@ DEADLINE_SLACK = datetime.timedelta(seconds=5)
 """Tolerance for the Job's deadline, which starts shortly before the pod is created."""
 
 DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
-SILENCE = datetime.timedelta(minutes=2)
-"""Time after a pod was due to end from which its node counts as silent. No other pod is begun then."""
+NODE_TIMEOUT = datetime.timedelta(minutes=2)
+"""A node is unresponsive this long after a pod's deletion time. No other pod is started then."""
 _KILLED = frozenset({137, 143})
 
 Pod = Mapping[str, Any]
@@ -61,8 +61,8 @@ class Verdict:
 
 
 @dataclass(frozen=True)
-class CalledOff:
-    """The build was cancelled, or is begun again in another pod. No event is sent."""
+class Cancelled:
+    """The build was cancelled, or restarts in another pod. No event is sent."""
 
     why: str
 
@@ -75,18 +75,18 @@ class Waiting:
     since: datetime.datetime
 
 
-def waiting(pod: Pod, now: datetime.datetime, rules: Rules, before: Waiting | None) -> Waiting | None:
+def track_waiting(pod: Pod, now: datetime.datetime, rules: Rules, previous: Waiting | None) -> Waiting | None:
     """Return the current waiting time, given that of the last check; None if the container is not waiting."""
     state = _state(pod, rules.container)
     if "running" in state or "terminated" in state:
         return None
     pull = state.get("waiting", {}).get("reason") in PULL_FAILURES
-    if before is not None and before.pull == pull:
-        return before
+    if previous is not None and previous.pull == pull:
+        return previous
     return Waiting(pull, now)
 
 
-def verdict(
+def evaluate(
     pod: Pod,
     now: datetime.datetime,
     rules: Rules,
@@ -95,12 +95,11 @@ def verdict(
     log: str = "",
     pushed: str | None = None,
     stopping: bool = False,
-) -> Verdict | CalledOff | None:
+) -> Verdict | Cancelled | None:
     """Return the build's result; None while it is running.
 
-    `wait` is the result of `waiting`, `log` the end of the build's log if it is needed. `pushed` is the
-    pushed image's digest, if it is known before the container's end. `stopping` means that this process was
-    asked to stop.
+    `wait` is the result of `track_waiting`. `log` is the log's tail, if needed. `pushed` is the image's
+    digest, if it is known before the container exits. `stopping` means that this process was asked to stop.
     """
     exit = _exit(pod, rules) or (Exit(0, "", pushed) if pushed else None)
     if exit is not None and exit.code == 0:
@@ -108,12 +107,12 @@ def verdict(
     if (
         exit is None
         and (due := _time(pod.get("metadata", {}).get("deletionTimestamp")))
-        and now - due > SILENCE
+        and now - due > NODE_TIMEOUT
     ):
-        said = f"the build's node has been unresponsive since {due.isoformat()}"
-        return _verdict(pod, now, rules, Diagnosis(Reason.EVICTED, said), None)
-    if moved := _condition(pod, "DisruptionTarget", "True"):
-        return CalledOff(f"the build is restarting in another pod: {moved}")
+        description = f"the build's node has been unresponsive since {due.isoformat()}"
+        return _verdict(pod, now, rules, Diagnosis(Reason.EVICTED, description), None)
+    if disruption_target := _condition(pod, "DisruptionTarget", "True"):
+        return Cancelled(f"the build is restarting in another pod: {disruption_target}")
     if disruption := _disruption(pod):
         return _verdict(
             pod,
@@ -123,21 +122,23 @@ def verdict(
             exit,
         )
     deleted = bool(pod.get("metadata", {}).get("deletionTimestamp"))
-    if _out_of_time(pod, now, rules, exit, stopping or deleted):
+    if _is_past_deadline(pod, now, rules, exit, stopping or deleted):
         message = f"the build did not finish within {rules.deadline.total_seconds():g} s"
         return _verdict(pod, now, rules, Diagnosis(Reason.DEADLINE, message), exit)
     if deleted:
-        return CalledOff("the build was deleted before it finished")
+        return Cancelled("the build was deleted before it finished")
     if exit is not None:
         return _verdict(pod, now, rules, classify(log, exit), exit)
-    diagnosis = _not_prepared(pod) or _not_started(pod, now, rules, wait)
+    diagnosis = _init_container_failure(pod) or _start_failure(pod, now, rules, wait)
     return _verdict(pod, now, rules, diagnosis, None) if diagnosis else None
 
 
-def gone(created: datetime.datetime | None, now: datetime.datetime, rules: Rules) -> Verdict | CalledOff:
+def result_for_missing_pod(
+    created: datetime.datetime | None, now: datetime.datetime, rules: Rules
+) -> Verdict | Cancelled:
     """Return the result for a pod that no longer exists, by its creation time."""
     if created is None or now - created < rules.deadline - DEADLINE_SLACK:
-        return CalledOff("the pod no longer exists")
+        return Cancelled("the pod no longer exists")
     message = f"the build did not finish within {rules.deadline.total_seconds():g} s"
     diagnosis = Diagnosis(Reason.DEADLINE, message)
     return Verdict(
@@ -150,7 +151,9 @@ def created_at(pod: Pod) -> datetime.datetime | None:
     return _time(pod.get("metadata", {}).get("creationTimestamp"))
 
 
-def _out_of_time(pod: Pod, now: datetime.datetime, rules: Rules, exit: Exit | None, stopping: bool) -> bool:
+def _is_past_deadline(
+    pod: Pod, now: datetime.datetime, rules: Rules, exit: Exit | None, stopping: bool
+) -> bool:
     if pod.get("status", {}).get("reason") == "DeadlineExceeded":
         return True
     created = created_at(pod)
@@ -160,47 +163,51 @@ def _out_of_time(pod: Pod, now: datetime.datetime, rules: Rules, exit: Exit | No
     return stopping or killed
 
 
-def _not_prepared(pod: Pod) -> Diagnosis | None:
+def _init_container_failure(pod: Pod) -> Diagnosis | None:
     """Return the failure of an init container.
 
-    The monitor does not run then; the automation service calls this.
+    The monitor does not run in that case, so the control plane calls this.
     """
     statuses = pod.get("status", {}).get("initContainerStatuses") or ()
-    exits = (_ended(status.get("state") or {}) for status in statuses)
+    exits = (_parse_exit(status.get("state") or {}) for status in statuses)
     return next((classify("", exit) for exit in exits if exit and exit.code), None)
 
 
-def _not_started(pod: Pod, now: datetime.datetime, rules: Rules, wait: Waiting | None) -> Diagnosis | None:
+def _start_failure(pod: Pod, now: datetime.datetime, rules: Rules, wait: Waiting | None) -> Diagnosis | None:
     if wait is None or now - wait.since < (rules.pull_grace if wait.pull else rules.start_grace):
         return None
     state = _state(pod, rules.container).get("waiting", {})
-    detail = _said(state) or unscheduled(pod) or "no reason given"
+    detail = _reason_and_message(state) or unscheduled_reason(pod) or "no reason given"
     if wait.pull:
         return Diagnosis(Reason.IMAGE_PULL, f"the builder image cannot be pulled: {detail}")
     return Diagnosis(Reason.NEVER_SCHEDULED, f"the build container did not start: {detail}")
 
 
-def unscheduled(pod: Pod) -> str:
+def unscheduled_reason(pod: Pod) -> str:
     """Return the scheduler's reason for a pod without a node; empty if it has one."""
     return _condition(pod, "PodScheduled", "False")
 
 
 def _disruption(pod: Pod) -> str:
     status = pod.get("status", {})
-    gone = status.get("reason") in ("Evicted", "Preempting", "NodeShutdown", "Terminated", "NodeLost")
-    return _said(status) if gone else ""
+    is_disrupted = status.get("reason") in ("Evicted", "Preempting", "NodeShutdown", "Terminated", "NodeLost")
+    return _reason_and_message(status) if is_disrupted else ""
 
 
 def _condition(pod: Pod, kind: str, status: str) -> str:
     """Return the reason and message of a pod condition; empty if it does not have this status."""
     conditions = pod.get("status", {}).get("conditions") or ()
-    found = (one for one in conditions if (one.get("type"), one.get("status")) == (kind, status))
-    return next((_said(one) or kind for one in found), "")
+    matching = (
+        condition
+        for condition in conditions
+        if (condition.get("type"), condition.get("status")) == (kind, status)
+    )
+    return next((_reason_and_message(condition) or kind for condition in matching), "")
 
 
-def _said(part: Mapping[str, Any]) -> str:
+def _reason_and_message(status: Mapping[str, Any]) -> str:
     """Join the reason and message of a status, as far as present."""
-    return ": ".join(str(part[key]) for key in ("reason", "message") if part.get(key))
+    return ": ".join(str(status[key]) for key in ("reason", "message") if status.get(key))
 
 
 def _verdict(
@@ -230,10 +237,10 @@ def _state(pod: Pod, container: str) -> Mapping[str, Any]:
 
 
 def _exit(pod: Pod, rules: Rules) -> Exit | None:
-    return _ended(_state(pod, rules.container))
+    return _parse_exit(_state(pod, rules.container))
 
 
-def _ended(state: Mapping[str, Any]) -> Exit | None:
+def _parse_exit(state: Mapping[str, Any]) -> Exit | None:
     ended = state.get("terminated")
     if ended is None:
         return None

@@ -16,8 +16,8 @@ from monitor.settings import ScanSettings
 from monitor.stop import Stop
 
 MAX_MESSAGE_CHARACTERS = 500
-PAUSE_SECONDS = 0.5
-LOOK_SECONDS = 5.0
+POLL_SECONDS = 0.5
+CONTAINER_CHECK_SECONDS = 5.0
 """Interval in seconds for checking whether the scanner's container has ended."""
 START_SECONDS = 60.0
 """Additional seconds for the scanner to pull its image and run twice."""
@@ -39,14 +39,18 @@ class Scanner:
         try:
             self._write("image", image)
             _log.info("the image is being scanned", extra={"image": image})
-            problem = self._wait() or self._complaint()
-            return failed(problem) if problem else trivy.summary(trivy.read(self._folder / "report.json"))
+            problem = self._wait() or self._error_message()
+            return (
+                failure_result(problem)
+                if problem
+                else trivy.summary(trivy.read(self._folder / "report.json"))
+            )
         except OSError as error:
-            return failed(f"the scanner's folder cannot be used: {error}")
+            return failure_result(f"the scanner's folder cannot be used: {error}")
         except trivy.UnreadableReport as error:
-            return failed(str(error))
+            return failure_result(str(error))
 
-    def end(self) -> None:
+    def cancel(self) -> None:
         """Stop the scanner if it is still waiting for an image."""
         with contextlib.suppress(OSError):
             self._write("end", "")
@@ -55,57 +59,59 @@ class Scanner:
         """Wait for the scanner. Return the reason if there will be no result."""
         limit = self._settings.timeout.total_seconds() + START_SECONDS
         now = time.monotonic()
-        deadline, look = now + limit, now + LOOK_SECONDS
+        deadline, next_check = now + limit, now + CONTAINER_CHECK_SECONDS
         while not (self._folder / "status").exists():
             now = time.monotonic()
             if now >= deadline:
                 return f"no result within {limit:g} s"
-            if now >= look:
-                if died := self._died():
-                    return died
-                look = now + LOOK_SECONDS
-            if self._stop.wait(PAUSE_SECONDS):
+            if now >= next_check:
+                if exit_message := self._premature_exit():
+                    return exit_message
+                next_check = now + CONTAINER_CHECK_SECONDS
+            if self._stop.wait(POLL_SECONDS):
                 return "the build's deadline passed before the scan finished"
         return ""
 
-    def _died(self) -> str:
+    def _premature_exit(self) -> str:
         """Return the exit of the scanner's container if it ended without a result."""
         try:
             statuses = self._reader.pod().get("status", {}).get("containerStatuses") or ()
         except (ApiUnavailable, PodGone) as error:
-            _log.warning("the pod cannot be read", extra={"error": str(error), "pause_s": LOOK_SECONDS})
+            _log.warning(
+                "the pod cannot be read", extra={"error": str(error), "pause_s": CONTAINER_CHECK_SECONDS}
+            )
             return ""
-        for one in statuses:
-            ended = (one.get("state") or {}).get("terminated")
-            if one.get("name") == self._settings.container and ended and not self._done():
+        for status in statuses:
+            ended = (status.get("state") or {}).get("terminated")
+            if status.get("name") == self._settings.container and ended and not self._is_done():
                 return (
                     f"the scanner exited with code {ended.get('exitCode')} "
                     f"({ended.get('reason', 'no reason')})"
                 )
         return ""
 
-    def _done(self) -> bool:
+    def _is_done(self) -> bool:
         return (self._folder / "status").exists()
 
-    def _complaint(self) -> str:
+    def _error_message(self) -> str:
         code = (self._folder / "status").read_text().strip()
         if code == "0":
             return ""
         with contextlib.suppress(OSError):
             with (self._folder / "error").open("rb") as file:
                 file.seek(max(0, file.seek(0, 2) - 4096))
-                said = clean(file.read().decode("utf-8", "replace")).strip().rpartition("\n")[2]
-            return f"the scanner exited with code {code}: {said}"
+                last_line = clean(file.read().decode("utf-8", "replace")).strip().rpartition("\n")[2]
+            return f"the scanner exited with code {code}: {last_line}"
         return f"the scanner exited with code {code}"
 
     def _write(self, name: str, text: str) -> None:
         """Write a file atomically."""
-        part = self._folder / f".{name}"
-        part.write_text(text)
-        part.rename(self._folder / name)
+        temporary = self._folder / f".{name}"
+        temporary.write_text(text)
+        temporary.rename(self._folder / name)
 
 
-def failed(message: str) -> dict[str, Any]:
+def failure_result(message: str) -> dict[str, Any]:
     """Return the scan's fields for an image that could not be scanned."""
     text = " ".join(message.split())[:MAX_MESSAGE_CHARACTERS]
     _log.warning("the scan failed", extra={"error": text})

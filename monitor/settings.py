@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from monitor.pod_status import Rules
 
-_SECONDS = {
+_DEFAULT_SECONDS = {
     "BUILD_DEADLINE_SECONDS": 1800.0,
     "IMAGE_PULL_GRACE_SECONDS": 120.0,
     "START_GRACE_SECONDS": 300.0,
@@ -65,15 +65,15 @@ class Settings:
     pushed_image: str
     """Image reference that was pushed to. Nodes may pull the image by another name."""
     pushed_file: Path | None
-    """Kaniko's list of pushed images. None: only the pod's status tells the end of a build."""
+    """Kaniko's list of pushed images. None: only the pod's status shows when a build ends."""
     scan: ScanSettings | None = None
     """None: no scan."""
 
 
 def settings_from(environ: Mapping[str, str]) -> Settings:
-    """Read the settings. Raises InvalidSettings with all mistakes."""
+    """Read the settings. Raises InvalidSettings with all errors."""
     reader = _Reader(environ)
-    deadline, pull_grace, start_grace, scan_timeout = (reader.seconds(name) for name in _SECONDS)
+    deadline, pull_grace, start_grace, scan_timeout = (reader.seconds(name) for name in _DEFAULT_SECONDS)
     folder, scanner = environ.get("SCAN_FOLDER", ""), environ.get("SCAN_CONTAINER") or "scanner"
     scan = ScanSettings(folder=Path(folder), container=scanner, timeout=scan_timeout)
     settings = Settings(
@@ -99,7 +99,7 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
 
 
 def build_from(environ: Mapping[str, str]) -> Build:
-    """Read only the build's fields. Raises InvalidSettings with all mistakes."""
+    """Read only the build's fields. Raises InvalidSettings with all errors."""
     reader = _Reader(environ)
     build = _build(reader)
     reader.finish()
@@ -154,7 +154,7 @@ class _Reader:
     def seconds(self, name: str) -> datetime.timedelta:
         text = self.environ.get(name, "")
         try:
-            value = float(text) if text else _SECONDS[name]
+            value = float(text) if text else _DEFAULT_SECONDS[name]
         except ValueError:
             value = 0.0
         if not 0 < value <= 86_400:

@@ -19,7 +19,7 @@ SEVERITIES = ("CRITICAL", "HIGH", "MEDIUM", "LOW", "UNKNOWN")
 """Trivy's severities, highest first."""
 MAX_FINDINGS = 20
 MAX_CHARACTERS = 128
-"""Maximum length of each text in a finding."""
+"""Maximum length of each string in a finding."""
 
 _FINDING = {
     "id": "VulnerabilityID",
@@ -49,18 +49,22 @@ def summary(report: bytes) -> dict[str, Any]:
 
     A vulnerability of a package counts once, even if it is found in several places. Raises UnreadableReport.
     """
-    found = {_identity(one): one for one in _vulnerabilities(_parsed(report))}.values()
-    by_severity = sorted(found, key=_order)
+    vulnerabilities = {
+        _identity(vulnerability): vulnerability for vulnerability in _vulnerabilities(_parse_report(report))
+    }.values()
+    by_severity = sorted(vulnerabilities, key=_order)
     return {
         "scanner": "trivy",
         "status": "complete",
-        "counts": _counts(found),
-        "fixable": _counts(one for one in found if one.get("FixedVersion")),
-        "findings": [_finding(one) for one in by_severity[:MAX_FINDINGS]],
+        "counts": _counts(vulnerabilities),
+        "fixable": _counts(
+            vulnerability for vulnerability in vulnerabilities if vulnerability.get("FixedVersion")
+        ),
+        "findings": [_finding(vulnerability) for vulnerability in by_severity[:MAX_FINDINGS]],
     }
 
 
-def _parsed(report: bytes) -> Mapping[str, Any]:
+def _parse_report(report: bytes) -> Mapping[str, Any]:
     try:
         data = json.loads(report)
     except (ValueError, RecursionError) as error:
@@ -81,38 +85,42 @@ def _vulnerabilities(report: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
         raise UnreadableReport(f"the scanner's report does not match its schema: {error}") from error
 
 
-def _identity(one: Mapping[str, Any]) -> tuple[Any, ...]:
-    if not isinstance(one, dict):
+def _identity(vulnerability: Mapping[str, Any]) -> tuple[Any, ...]:
+    if not isinstance(vulnerability, dict):
         raise UnreadableReport("the scanner's report has a vulnerability that is not an object")
-    return tuple(str(one.get(name)) for name in ("VulnerabilityID", "PkgName", "InstalledVersion"))
+    return tuple(str(vulnerability.get(name)) for name in ("VulnerabilityID", "PkgName", "InstalledVersion"))
 
 
-def _severity(one: Mapping[str, Any]) -> str:
-    severity = str(one.get("Severity") or "").upper()
+def _severity(vulnerability: Mapping[str, Any]) -> str:
+    severity = str(vulnerability.get("Severity") or "").upper()
     return severity if severity in SEVERITIES else "UNKNOWN"
 
 
-def _order(one: Mapping[str, Any]) -> tuple[int, bool, tuple[Any, ...]]:
+def _order(vulnerability: Mapping[str, Any]) -> tuple[int, bool, tuple[Any, ...]]:
     """Sort by severity, then findings with a fix first."""
-    return SEVERITIES.index(_severity(one)), not one.get("FixedVersion"), _identity(one)
+    return (
+        SEVERITIES.index(_severity(vulnerability)),
+        not vulnerability.get("FixedVersion"),
+        _identity(vulnerability),
+    )
 
 
-def _counts(found: Any) -> dict[str, int]:
-    counted = Counter(map(_severity, found))
+def _counts(vulnerabilities: Any) -> dict[str, int]:
+    counted = Counter(map(_severity, vulnerabilities))
     return {severity: counted[severity] for severity in SEVERITIES}
 
 
-def _finding(one: Mapping[str, Any]) -> dict[str, str]:
-    said = {name: _text(one.get(key)) for name, key in _FINDING.items()}
-    required = {name: said.pop(name) or "unknown" for name in ("id", "package")}
+def _finding(vulnerability: Mapping[str, Any]) -> dict[str, str]:
+    fields = {name: _sanitize(vulnerability.get(key)) for name, key in _FINDING.items()}
+    required = {name: fields.pop(name) or "unknown" for name in ("id", "package")}
     return {
         **required,
-        "severity": _severity(one),
-        **{name: value for name, value in said.items() if value},
+        "severity": _severity(vulnerability),
+        **{name: value for name, value in fields.items() if value},
     }
 
 
-def _text(value: Any) -> str:
-    """Return a text of the report, cleaned: files of the image can influence it."""
-    text = "".join(letter if letter.isprintable() else "?" for letter in str(value or ""))
+def _sanitize(value: Any) -> str:
+    """Sanitize a string from the report, because the image's files can influence it."""
+    text = "".join(character if character.isprintable() else "?" for character in str(value or ""))
     return text.encode("utf-8", "replace").decode()[:MAX_CHARACTERS]

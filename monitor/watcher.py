@@ -13,25 +13,35 @@ from dataclasses import dataclass
 
 from monitor.kaniko import MAX_LOG_BYTES, cache_hits
 from monitor.kubernetes import ApiUnavailable, PodGone, PodReader
-from monitor.pod_status import CalledOff, Pod, Rules, Verdict, Waiting, created_at, gone, verdict, waiting
+from monitor.pod_status import (
+    Cancelled,
+    Pod,
+    Rules,
+    Verdict,
+    Waiting,
+    created_at,
+    evaluate,
+    result_for_missing_pod,
+    track_waiting,
+)
 from monitor.stop import Stop
 
 FIRST_PAUSE_SECONDS = 0.1
 MAX_PAUSE_SECONDS = 0.4
 MAX_ERROR_PAUSE_SECONDS = 5.0
 PUSHED_PAUSE_SECONDS = 0.05
-LOG_TRIES = 4
-LAST_LOOK_SECONDS = 2.0
+LOG_ATTEMPTS = 4
+STOP_GRACE_SECONDS = 2.0
 """Seconds for which the pod is checked after a stop request, to find the request's reason."""
 
 _log = logging.getLogger("monitor.watcher")
 
 
 @dataclass(frozen=True)
-class Ending:
+class WatchResult:
     """End of the watch. `result` is None if the process was stopped while the build was running."""
 
-    result: Verdict | CalledOff | None
+    result: Verdict | Cancelled | None
     pod_uid: str = ""
     log: str = ""
     cache_hits: int | None = None
@@ -52,44 +62,44 @@ class Watcher:
         self._created: datetime.datetime | None = None
         self._uid = ""
         self._wait: Waiting | None = None
-        self._last_look: float | None = None
+        self._stop_deadline: float | None = None
 
-    def watch(self) -> Ending:
+    def watch(self) -> WatchResult:
         """Return when the build has ended or was cancelled, or when this process must stop."""
         pauses, error_pauses = _pauses(MAX_PAUSE_SECONDS, 1.1), _pauses(MAX_ERROR_PAUSE_SECONDS, 2.0)
-        while not self._given_up():
+        while not self._should_stop():
             try:
-                ending = self._look()
+                outcome = self._poll()
                 pause, error_pauses = next(pauses), _pauses(MAX_ERROR_PAUSE_SECONDS, 2.0)
             except ApiUnavailable as error:
-                ending, pause = None, next(error_pauses)
+                outcome, pause = None, next(error_pauses)
                 _log.warning(
                     "the pod cannot be read", extra={"error": str(error), "pause_s": round(pause, 2)}
                 )
-            if ending is not None:
-                return ending
+            if outcome is not None:
+                return outcome
             self._pause(pause)
-        late = gone(self._created, _now(), self._rules)
-        return Ending(late if isinstance(late, Verdict) else None, self._uid)
+        timeout_result = result_for_missing_pod(self._created, _now(), self._rules)
+        return WatchResult(timeout_result if isinstance(timeout_result, Verdict) else None, self._uid)
 
-    def _look(self) -> Ending | None:
+    def _poll(self) -> WatchResult | None:
         try:
             pod = self._reader.pod()
         except PodGone:
-            return Ending(gone(self._created, _now(), self._rules), self._uid)
+            return WatchResult(result_for_missing_pod(self._created, _now(), self._rules), self._uid)
         now = _now()
         self._created, self._uid = created_at(pod), pod.get("metadata", {}).get("uid", "")
-        self._wait = waiting(pod, now, self._rules, self._wait)
-        result = self._judge(pod, now, "")
+        self._wait = track_waiting(pod, now, self._rules, self._wait)
+        result = self._evaluate(pod, now, "")
         if not isinstance(result, Verdict):
-            return Ending(result, self._uid) if result else None
+            return WatchResult(result, self._uid) if result else None
         if result.diagnosis is None:
-            return Ending(result, self._uid, cache_hits=self._cache_hits())
+            return WatchResult(result, self._uid, cache_hits=self._cache_hits())
         log = self._read_log()
-        return Ending(self._judge(pod, now, log), self._uid, log)
+        return WatchResult(self._evaluate(pod, now, log), self._uid, log)
 
-    def _judge(self, pod: Pod, now: datetime.datetime, log: str) -> Verdict | CalledOff | None:
-        return verdict(
+    def _evaluate(self, pod: Pod, now: datetime.datetime, log: str) -> Verdict | Cancelled | None:
+        return evaluate(
             pod,
             now,
             self._rules,
@@ -101,7 +111,7 @@ class Watcher:
 
     def _read_log(self) -> str:
         """Return the end of the build's log; empty if it is unavailable, because the event matters more."""
-        for pause in itertools.islice(_pauses(MAX_ERROR_PAUSE_SECONDS, 2.0), LOG_TRIES):
+        for pause in itertools.islice(_pauses(MAX_ERROR_PAUSE_SECONDS, 2.0), LOG_ATTEMPTS):
             try:
                 return self._reader.log(self._rules.container)
             except PodGone:
@@ -116,15 +126,15 @@ class Watcher:
     def _cache_hits(self) -> int | None:
         """Try once to read the log. Statistics must not delay the event of a successful build."""
         try:
-            return cache_hits(self._reader.beginning(self._rules.container, MAX_LOG_BYTES))
+            return cache_hits(self._reader.log_head(self._rules.container, MAX_LOG_BYTES))
         except (PodGone, ApiUnavailable) as error:
             _log.warning("the build's log cannot be read", extra={"error": str(error)})
             return None
 
-    def _given_up(self) -> bool:
-        if self._stop.requested and self._last_look is None:
-            self._last_look = time.monotonic() + LAST_LOOK_SECONDS
-        return self._last_look is not None and time.monotonic() >= self._last_look
+    def _should_stop(self) -> bool:
+        if self._stop.requested and self._stop_deadline is None:
+            self._stop_deadline = time.monotonic() + STOP_GRACE_SECONDS
+        return self._stop_deadline is not None and time.monotonic() >= self._stop_deadline
 
     def _pause(self, seconds: float) -> None:
         """Wait, but no longer than until the image is pushed or this process must stop."""
@@ -132,20 +142,20 @@ class Watcher:
             time.sleep(FIRST_PAUSE_SECONDS)
             return
         if self._pushed:
-            self._stop.wait(seconds)  # The API server has to be there for the result.
+            self._stop.wait(seconds)  # The result still needs the API server.
             return
         end = time.monotonic() + seconds
-        while not self._pushed and (left := end - time.monotonic()) > 0:
-            if self._stop.wait(min(left, PUSHED_PAUSE_SECONDS)):
+        while not self._pushed and (remaining := end - time.monotonic()) > 0:
+            if self._stop.wait(min(remaining, PUSHED_PAUSE_SECONDS)):
                 return
             self._pushed = self._find_pushed()
 
 
-def _pauses(longest: float, factor: float) -> Iterator[float]:
+def _pauses(maximum: float, factor: float) -> Iterator[float]:
     pause = FIRST_PAUSE_SECONDS
     while True:
         yield pause
-        pause = min(pause * factor, longest)
+        pause = min(pause * factor, maximum)
 
 
 def _now() -> datetime.datetime:

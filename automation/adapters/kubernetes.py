@@ -36,9 +36,9 @@ from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Go
 from kubernetes_client.selectors import selector_text
 from monitor import event_sender
 from monitor.build_log import MAX_LINES
-from monitor.caller import ANSWERED
+from monitor.caller import RESPONSE_LOG_MESSAGE
 from monitor.events import Message
-from monitor.trial.caller import REPORTED
+from monitor.trial.caller import REPORT_LOG_MESSAGE
 
 TASK_CONFIG_MAP_NAME: Final = "knative-lambda-{task}"
 """ConfigMap with a task's state, shared by all replicas. Writes are conditional on its version."""
@@ -240,11 +240,11 @@ class KubernetesBuilds(NamespaceClient):
         if not self._breaker.allows():
             raise DependencyUnavailable("the Broker did not accept the previous report")
         response = event_sender.post(self._broker_url, event)
-        if response.taken or response.refused:  # a rejection concerns only this event
+        if response.is_accepted or response.is_rejected:  # a rejection concerns only this event
             self._breaker.succeeded()
         else:
             self._breaker.failed()
-        if not response.taken:
+        if not response.is_accepted:
             raise DependencyUnavailable(
                 f"the Broker did not accept the report: {response.status or ''} {response.detail}"
             )
@@ -458,10 +458,10 @@ class KubernetesJobRuns(NamespaceClient):
             self._client.create(self._path("/api/v1", "configmaps"), dict(config_map))
 
     def read_response(self, pod: str) -> Json | None:
-        return self._find_log_entry(pod, job_run.CALLER, ANSWERED)
+        return self._find_log_entry(pod, job_run.CALLER, RESPONSE_LOG_MESSAGE)
 
     def report(self, pod: str) -> Json | None:
-        return self._find_log_entry(pod, trial.CALLER, REPORTED)
+        return self._find_log_entry(pod, trial.CALLER, REPORT_LOG_MESSAGE)
 
     def _find_log_entry(self, pod: str, container: str, message: str) -> Json | None:
         text = ""

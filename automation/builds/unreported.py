@@ -20,9 +20,18 @@ from automation.ports import BuildObjects, BuildObserver
 from components.manifests import kaniko
 from components.manifests.build_monitor import MONITOR
 from components.manifests.containers import plain_values
-from monitor.events import Message, message
+from monitor.events import Message, build_message
 from monitor.failures import Diagnosis, Reason
-from monitor.pod_status import Pod, Rules, Verdict, Waiting, created_at, unscheduled, verdict, waiting
+from monitor.pod_status import (
+    Pod,
+    Rules,
+    Verdict,
+    Waiting,
+    created_at,
+    evaluate,
+    track_waiting,
+    unscheduled_reason,
+)
 from monitor.scan import START_SECONDS
 from monitor.settings import Build, InvalidSettings, build_from
 
@@ -94,7 +103,9 @@ class UnreportedBuilds:
                 self._recorded |= {uid}
                 return False
             log = self._read_log(result)
-            event = message(result.build, result.verdict, pod_uid=result.uid, pod_name=result.pod, log=log)
+            event = build_message(
+                result.build, result.verdict, pod_uid=result.uid, pod_name=result.pod, log=log
+            )
             self._observer.report(event)
             _LOG.warning("reported the result of an unreported build", extra=extra)
             return True
@@ -151,7 +162,7 @@ def lost_build_event(state: FunctionState, now: datetime.datetime, jobs: frozens
         started_at=build.started_at or build.requested_at,
         completed_at=now,
     )
-    return message(_monitor_build(state.function, build), result, pod_uid=f"{build.job_name}/lost")
+    return build_message(_monitor_build(state.function, build), result, pod_uid=f"{build.job_name}/lost")
 
 
 def _monitor_build(function: FunctionId, build: model.Build) -> Build:
@@ -178,7 +189,7 @@ def _monitor_environment(job: Json) -> dict[str, str]:
 def _rules(job: Json, pod: Pod) -> Rules:
     """Return the monitor's rules, with extra time for it to report; a pod without a node runs no monitor."""
     environment = _monitor_environment(job)
-    grace = datetime.timedelta(0) if unscheduled(pod) else GRACE
+    grace = datetime.timedelta(0) if unscheduled_reason(pod) else GRACE
     return Rules(
         container=kaniko.EXECUTOR,
         deadline=datetime.timedelta(seconds=job["spec"].get("activeDeadlineSeconds") or 86_400),
@@ -200,10 +211,10 @@ def _duration(environment: Mapping[str, str], name: str, default: int) -> dateti
 
 def _pod_verdict(pod: Pod, now: datetime.datetime, rules: Rules, grace: datetime.timedelta) -> Verdict | None:
     """Return a pod's result; None while it runs, or while its monitor has time to report."""
-    wait = waiting(pod, now, rules, None)
+    wait = track_waiting(pod, now, rules, None)
     # No earlier state is known: a pod may have waited since its creation, for an image since it got a node.
     since = wait and Waiting(wait.pull, (_scheduled_at(pod) if wait.pull else created_at(pod)) or now)
-    result = verdict(pod, now, rules, wait=since)
+    result = evaluate(pod, now, rules, wait=since)
     if not isinstance(result, Verdict):
         return None
     has_exited, delay = result.exit_code is not None, GRACE if result.diagnosis else grace

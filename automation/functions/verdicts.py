@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from automation.functions.error_texts import NOT_RUN_PREFIX, NOT_RUN_PREFIXES, error_class
-from monitor.trial.comparison import DIFFERS, FAILS, MENDED, SAME, UNJUDGED
+from monitor.trial.comparison import DIFFERS, FAILS, FIXED, SAME, UNJUDGED
 
 _PHRASES: Final = {
     SAME: ("returns the same response", "return the same response"),
-    MENDED: ("failed before and now succeeds", "failed before and now succeed"),
+    FIXED: ("failed before and now succeeds", "failed before and now succeed"),
     DIFFERS: ("differs", "differ"),
     FAILS: ("fails", "fail"),
     UNJUDGED: ("is inconclusive", "are inconclusive"),
@@ -99,7 +99,7 @@ class Verdict:
             dict.fromkeys(summarize(kind, group.what) for group in self.groups if group.kind == kind)
         )
         phrase = f"{count} {_PHRASES[kind][count > 1]}"
-        if kind in (SAME, MENDED):
+        if kind in (SAME, FIXED):
             return phrase
         if kind == DIFFERS:
             fields = dict.fromkeys(

@@ -1,5 +1,6 @@
-"""The programs in the pod of a trial (`components/manifests/trial.py`), and how they judge answers.
+"""The programs that run in a replay test's pod (see `components/manifests/trial.py`).
 
-`guard` waits until the pod reaches nothing. `caller` makes past calls with the old code, with the old code
-again, and with the new one. `comparison` judges each call, by what `variation` has learnt of the old code.
+`guard` waits until the pod has no network access. `caller` replays recorded invocations against two instances
+of the old code and one of the new code. `comparison` evaluates each invocation, using what `variation` has
+learned about the old code's nondeterminism.
 """

@@ -1,8 +1,8 @@
-"""Says of each call whether new code answers as the old code does. Pure.
+"""Decides for each invocation whether the new code responds like the old code. Pure.
 
-Old answers would not do for that: most have ids, times or random values. So the old code is called twice
-beside the new one. Where its own two answers agree, the new one has to as well; elsewhere it has to be like
-them (`variation`). A difference counts if it is there in every try of a call.
+Recorded responses are not usable for this, because most contain IDs, times or random values. The old code is
+therefore invoked twice, together with the new code. Where the two old responses agree, the new one must match
+them. Elsewhere it must be similar (see `variation`). A difference counts only if it occurs in every attempt.
 """
 
 import functools
@@ -12,23 +12,23 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from monitor.trial.variation import Variation, is_clock, text_of
+from monitor.trial.variation import Variation, canonical_json, is_clock_reading
 
-SAME, MENDED, DIFFERS, FAILS, UNJUDGED = "same", "mended", "differs", "fails", "unjudged"
+SAME, FIXED, DIFFERS, FAILS, UNJUDGED = "same", "mended", "differs", "fails", "unjudged"
 
 _MISSING = "(missing)"
 _LENGTH, _ITEM = "#", "[]"
-"""Ends of the places of a list's length, and of its items."""
-_NO_CHANCE = 14
-"""Of three answers, the odd one is the new code's so often in a row once in five million times."""
-_CHARACTERS = 80
-_NAMED = 5
+"""Path segments for a list's length and for its items."""
+_SIGNIFICANT_COUNT = 14
+"""The chance that the new code is the outlier of three this often in a row is one in five million."""
+_MAX_EXAMPLE_LENGTH = 80
+_MAX_NAMED_FIELDS = 5
 
-Place = tuple[str, ...]
+FieldPath = tuple[str, ...]
 
 
-class Answer(NamedTuple):
-    """How a call ended: with a value, or with an error."""
+class Outcome(NamedTuple):
+    """The outcome of an invocation: a value or an error."""
 
     value: Any = None
     error: str = ""
@@ -37,99 +37,102 @@ class Answer(NamedTuple):
     stack: str = ""
     ms: float = 0.0
     needs: str = ""
-    """What the call did not get in the trial; empty: nothing is known to lack."""
+    """A resource that the invocation lacked in the replay test; empty if none is known."""
 
 
-class Try(NamedTuple):
-    """One call, made three times at one moment."""
+class Attempt(NamedTuple):
+    """One invocation, sent to all three instances at the same time."""
 
-    old: Answer
-    again: Answer
-    new: Answer
+    old: Outcome
+    again: Outcome
+    new: Outcome
 
     @property
-    def is_alike(self) -> bool:
-        """Whether all three ended in just the same way."""
+    def is_identical(self) -> bool:
+        """Whether all three outcomes are identical."""
         return self.old[:2] == self.again[:2] == self.new[:2]
 
 
 class Finding(NamedTuple):
-    """How a call fares."""
+    """The result for one invocation."""
 
     kind: str
     what: str = ""
-    """The fields that differ, or the error; the same for calls that fare alike."""
+    """The fields that differ, or the error. Invocations with the same problem have the same value."""
     example: str = ""
-    """The first value that differs, beside the old one."""
+    """The first differing value, with the old one."""
     stack: str = ""
     is_doubted: bool = False
-    """Whether further tries may show that it was chance."""
+    """Whether more attempts may show that the difference is random."""
 
 
 class Comparison:
-    """Takes the tries of calls as they are made; `failed` says which calls did so in their time."""
+    """Collects the attempts of invocations. `failed` marks those that originally failed."""
 
     def __init__(self, failed: Sequence[bool]) -> None:
-        self.tries: list[list[Try]] = [[] for _ in failed]
+        self.attempts: list[list[Attempt]] = [[] for _ in failed]
         self._failed = failed
-        self._unordered: set[Place] = set()
+        self._unordered: set[FieldPath] = set()
         self._differences: dict[tuple[int, int], _Differences] = {}
-        """Of the tries so far, by the numbers of call and try."""
+        """Cached differences by invocation index and attempt index."""
 
-    def add(self, call: int, made: Try) -> None:
-        """Take a further try of a call."""
-        self.tries[call].append(made)
-        if reordered := set(_reordered(made.old.value, made.again.value)) - self._unordered:
+    def add(self, call: int, attempt: Attempt) -> None:
+        """Add an attempt of an invocation."""
+        self.attempts[call].append(attempt)
+        if reordered := set(_reordered(attempt.old.value, attempt.again.value)) - self._unordered:
             self._unordered |= reordered
             self._differences.clear()
 
     def findings(self) -> list[Finding]:
-        """Return how each call fares, by all of its tries."""
-        values = _Values([list(self._of(call)) for call in range(len(self.tries))])
-        found = [
-            _by_errors(own, has_failed=self._failed[at]) or values.finding(at)
-            for at, own in enumerate(self.tries)
+        """Return the result for each invocation, based on all its attempts."""
+        values = _ValueComparator([list(self._differences_for(call)) for call in range(len(self.attempts))])
+        results = [
+            _finding_from_errors(attempts, has_failed=self._failed[index]) or values.finding(index)
+            for index, attempts in enumerate(self.attempts)
         ]
-        by_chance = any(one.old.error != one.again.error for own in self.tries for one in own)
-        is_sure = not by_chance and sum(one.kind == FAILS for one in found) >= _NO_CHANCE
-        return [one._replace(is_doubted=not is_sure) if one.kind == FAILS else one for one in found]
+        is_flaky = any(item.old.error != item.again.error for attempts in self.attempts for item in attempts)
+        is_certain = not is_flaky and sum(item.kind == FAILS for item in results) >= _SIGNIFICANT_COUNT
+        return [item._replace(is_doubted=not is_certain) if item.kind == FAILS else item for item in results]
 
-    def _of(self, call: int) -> Iterator["_Differences"]:
-        """Yield the differences in a call's tries in which nothing failed."""
-        for number, made in enumerate(self.tries[call]):
-            if (call, number) not in self._differences and not any(one.error for one in made):
-                old, *others = (self._sorted(one.value) for one in made)
-                own, new = ({at: (was, now) for at, was, now in _differences(old, one)} for one in others)
-                self._differences[call, number] = _Differences(own, new)
+    def _differences_for(self, call: int) -> Iterator["_Differences"]:
+        """Yield the differences of an invocation's attempts in which nothing failed."""
+        for number, attempt in enumerate(self.attempts[call]):
+            if (call, number) not in self._differences and not any(outcome.error for outcome in attempt):
+                old, *others = (self._sort_unordered(outcome.value) for outcome in attempt)
+                baseline, new = (
+                    {path: (before, after) for path, before, after in _differences(old, other)}
+                    for other in others
+                )
+                self._differences[call, number] = _Differences(baseline, new)
             if (call, number) in self._differences:
                 yield self._differences[call, number]
 
-    def _sorted(self, value: Any, place: Place = ()) -> Any:
-        """Return a value with those lists sorted whose order is up to chance."""
+    def _sort_unordered(self, value: Any, path: FieldPath = ()) -> Any:
+        """Return a value in which the lists with a random order are sorted."""
         if not self._unordered or not isinstance(value, dict | list):
             return value
         if isinstance(value, dict):
-            return {key: self._sorted(each, (*place, key)) for key, each in value.items()}
-        items = [self._sorted(each, (*place, _ITEM)) for each in value]
-        return sorted(items, key=text_of) if place in self._unordered else items
+            return {key: self._sort_unordered(item, (*path, key)) for key, item in value.items()}
+        items = [self._sort_unordered(item, (*path, _ITEM)) for item in value]
+        return sorted(items, key=canonical_json) if path in self._unordered else items
 
 
 class _Differences(NamedTuple):
-    """The old value and the other one, wherever one try has two."""
+    """The pairs of differing values in one attempt, by path."""
 
-    own: dict[Place, tuple[Any, Any]]
-    """Between the answers of the old code."""
-    new: dict[Place, tuple[Any, Any]]
+    own: dict[FieldPath, tuple[Any, Any]]
+    """Differences between the two responses of the old code."""
+    new: dict[FieldPath, tuple[Any, Any]]
 
 
-def _by_errors(tries: Sequence[Try], *, has_failed: bool) -> Finding | None:
-    """Return how a call fares that fails or lacks something; None if its values decide."""
-    if not tries:
+def _finding_from_errors(attempts: Sequence[Attempt], *, has_failed: bool) -> Finding | None:
+    """Return the result for an invocation that fails or lacks a resource; otherwise None."""
+    if not attempts:
         return Finding(UNJUDGED, "the replay test timed out")
-    old, again, new = tries[0]
+    old, again, new = attempts[0]
     if old.needs:
         return Finding(UNJUDGED, f"needs {old.needs}")
-    if any(one.old.error != one.again.error for one in tries):
+    if any(attempt.old.error != attempt.again.error for attempt in attempts):
         return Finding(
             UNJUDGED, f"the current code fails intermittently: {old.message or again.message}".strip(": ")
         )
@@ -145,104 +148,133 @@ def _by_errors(tries: Sequence[Try], *, has_failed: bool) -> Finding | None:
         )
     if new.error:
         return Finding(FAILS, new.message, stack=new.stack)
-    return Finding(MENDED, old.error) if old.error else None
+    return Finding(FIXED, old.error) if old.error else None
 
 
-class _Values:
-    """Judges calls by the differences in all tries of all calls."""
+class _ValueComparator:
+    """Evaluates invocations by the differences in all attempts of all invocations."""
 
-    def __init__(self, tries: Sequence[Sequence[_Differences]]) -> None:
-        self._tries, every = tries, [one for own in tries for one in own]
-        varied = defaultdict[Place, list[tuple[Any, Any]]](list)
-        for place, pair in (item for one in every for item in one.own.items()):
-            varied[_general(place)].append(pair)
-        self._variations = {place: Variation(pairs) for place, pairs in varied.items()}
-        choices = {place for place, variation in self._variations.items() if variation.is_choice}
-        known = {(place, text_of(each)) for place in choices for pair in varied[place] for each in pair}
-        chosen = Counter(
-            (general, text_of(new))
-            for one in every
-            for place, (_, new) in one.new.items()
-            if (general := _general(place)) in choices
+    def __init__(self, attempts: Sequence[Sequence[_Differences]]) -> None:
+        self._attempts, all_attempts = attempts, [attempt for group in attempts for attempt in group]
+        varied = defaultdict[FieldPath, list[tuple[Any, Any]]](list)
+        for path, pair in (item for attempt in all_attempts for item in attempt.own.items()):
+            varied[_without_indexes(path)].append(pair)
+        self._variations = {path: Variation(pairs) for path, pairs in varied.items()}
+        choices = {path for path, variation in self._variations.items() if variation.is_choice}
+        known = {(path, canonical_json(value)) for path in choices for pair in varied[path] for value in pair}
+        choice_counts = Counter(
+            (general, canonical_json(new))
+            for attempt in all_attempts
+            for path, (_, new) in attempt.new.items()
+            if (general := _without_indexes(path)) in choices
         )
-        self._foreign = {value for value, count in chosen.items() if count >= _NO_CHANCE} - known
+        self._new_only_values = {
+            value for value, count in choice_counts.items() if count >= _SIGNIFICANT_COUNT
+        } - known
         """Values that the new code often chooses, and the old one never."""
-        firsts = Counter(at for own in tries if own for at, pair in own[0].new.items() if not is_clock(*pair))
-        self._sure = {
-            at for at, count in firsts.items() if count >= _NO_CHANCE and _general(at) not in varied
+        first_attempt_counts = Counter(
+            path
+            for group in attempts
+            if group
+            for path, pair in group[0].new.items()
+            if not is_clock_reading(*pair)
+        )
+        self._certain_paths = {
+            path
+            for path, count in first_attempt_counts.items()
+            if count >= _SIGNIFICANT_COUNT and _without_indexes(path) not in varied
         }
-        """Places where first tries count alone: code may answer otherwise to an event that it has seen."""
+        """Paths at which only the first attempt counts. Code may treat a repeated event differently."""
 
     def finding(self, call: int) -> Finding:
-        """Return how a call fares whose first try went well."""
-        tries = self._tries[call]
-        sure = {
-            place
-            for place, (_, new) in tries[0].new.items()
-            if place in self._sure or (self._foreign and (_general(place), text_of(new)) in self._foreign)
+        """Return the result for an invocation whose first attempt succeeded."""
+        attempts = self._attempts[call]
+        certain = {
+            path
+            for path, (_, new) in attempts[0].new.items()
+            if path in self._certain_paths
+            or (
+                self._new_only_values
+                and (_without_indexes(path), canonical_json(new)) in self._new_only_values
+            )
         }
-        found = [at for at in tries[0].new if at in sure or all(self._is_unlike(one, at) for one in tries)]
-        lists = [place[:-1] for place in found if place[-1] == _LENGTH]
+        differing = [
+            path
+            for path in attempts[0].new
+            if path in certain or all(self._is_significant(attempt, path) for attempt in attempts)
+        ]
+        lists = [path[:-1] for path in differing if path[-1] == _LENGTH]
         # The items of a list that has another length are likely to be shifted.
-        places = [one for one in found if one[-1] == _LENGTH or not any(one[: len(x)] == x for x in lists)]
-        if not places:
+        reported = [
+            path
+            for path in differing
+            if path[-1] == _LENGTH or not any(path[: len(prefix)] == prefix for prefix in lists)
+        ]
+        if not reported:
             return Finding(SAME)
-        was, now = (
-            f"{one} items" if places[0][-1] == _LENGTH else _short(one) for one in tries[0].new[places[0]]
+        before, after = (
+            f"{value} items" if reported[0][-1] == _LENGTH else _format_example(value)
+            for value in attempts[0].new[reported[0]]
         )
-        what = ", ".join([*dict.fromkeys(map(_name, places))][:_NAMED])
-        return Finding(DIFFERS, what, f"{now} instead of {was}", is_doubted=not sure.issuperset(places))
+        fields = ", ".join([*dict.fromkeys(map(_format_path, reported))][:_MAX_NAMED_FIELDS])
+        return Finding(
+            DIFFERS, fields, f"{after} instead of {before}", is_doubted=not certain.issuperset(reported)
+        )
 
-    def _is_unlike(self, one: _Differences, place: Place) -> bool:
-        """Whether the new value of one try is neither the old one, nor like it where that varies."""
-        if place not in one.new:
+    def _is_significant(self, attempt: _Differences, path: FieldPath) -> bool:
+        """Whether an attempt's new value differs by more than the old code's own variation."""
+        if path not in attempt.new:
             return False
-        return place not in one.own or not self._variations[_general(place)].allows(*one.new[place])
+        return path not in attempt.own or not self._variations[_without_indexes(path)].allows(
+            *attempt.new[path]
+        )
 
 
-def _differences(one: Any, other: Any, place: Place = ()) -> Iterator[tuple[Place, Any, Any]]:
-    """Yield where two values differ. The order of keys and the last digits of fractions are no difference."""
-    if one == other and repr(one) == repr(other):  # for Python, 1 is True
+def _differences(left: Any, right: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any, Any]]:
+    """Yield the differences of two values, ignoring key order and floating-point rounding."""
+    if left == right and repr(left) == repr(right):  # for Python, 1 is True
         return
-    if isinstance(one, dict) and isinstance(other, dict):
-        for key in one | other:
-            yield from _differences(one.get(key, _MISSING), other.get(key, _MISSING), (*place, key))
-    elif isinstance(one, list) and isinstance(other, list):
-        yield from _differences(len(one), len(other), (*place, _LENGTH))
-        for at, pair in enumerate(zip(one, other, strict=False)):
-            yield from _differences(*pair, (*place, f"{_ITEM}{at}"))
-    elif not _is_close(one, other):
-        yield place, one, other
+    if isinstance(left, dict) and isinstance(right, dict):
+        for key in left | right:
+            yield from _differences(left.get(key, _MISSING), right.get(key, _MISSING), (*path, key))
+    elif isinstance(left, list) and isinstance(right, list):
+        yield from _differences(len(left), len(right), (*path, _LENGTH))
+        for index, pair in enumerate(zip(left, right, strict=False)):
+            yield from _differences(*pair, (*path, f"{_ITEM}{index}"))
+    elif not _is_close(left, right):
+        yield path, left, right
 
 
-def _is_close(one: Any, other: Any) -> bool:
-    kinds = {type(one), type(other)}
-    return float in kinds and kinds <= {int, float} and math.isclose(one, other, rel_tol=1e-12, abs_tol=1e-12)
+def _is_close(left: Any, right: Any) -> bool:
+    kinds = {type(left), type(right)}
+    return (
+        float in kinds and kinds <= {int, float} and math.isclose(left, right, rel_tol=1e-12, abs_tol=1e-12)
+    )
 
 
-def _reordered(one: Any, other: Any, place: Place = ()) -> Iterator[Place]:
-    """Yield the places of lists that have the same items in another order."""
-    if isinstance(one, dict) and isinstance(other, dict):
-        for key in one.keys() & other.keys():
-            yield from _reordered(one[key], other[key], (*place, key))
-    elif isinstance(one, list) and isinstance(other, list) and one != other:
-        if sorted(map(text_of, one)) == sorted(map(text_of, other)):
-            yield place
-        for pair in zip(one, other, strict=False):
-            yield from _reordered(*pair, (*place, _ITEM))
+def _reordered(left: Any, right: Any, path: FieldPath = ()) -> Iterator[FieldPath]:
+    """Yield the paths of lists that have the same items in a different order."""
+    if isinstance(left, dict) and isinstance(right, dict):
+        for key in left.keys() & right.keys():
+            yield from _reordered(left[key], right[key], (*path, key))
+    elif isinstance(left, list) and isinstance(right, list) and left != right:
+        if sorted(map(canonical_json, left)) == sorted(map(canonical_json, right)):
+            yield path
+        for pair in zip(left, right, strict=False):
+            yield from _reordered(*pair, (*path, _ITEM))
 
 
 @functools.cache
-def _general(place: Place) -> Place:
-    """Return a place without the numbers of items."""
-    return tuple(_ITEM if part.startswith(_ITEM) else part for part in place)
+def _without_indexes(path: FieldPath) -> FieldPath:
+    """Return a path without list indexes."""
+    return tuple(_ITEM if part.startswith(_ITEM) else part for part in path)
 
 
-def _name(place: Place) -> str:
-    parts = [part for part in _general(place) if part != _LENGTH]
+def _format_path(path: FieldPath) -> str:
+    parts = [part for part in _without_indexes(path) if part != _LENGTH]
     return ".".join(parts[parts[0] == "body" :]).replace(f".{_ITEM}", _ITEM) or "the answer"
 
 
-def _short(value: Any) -> str:
+def _format_example(value: Any) -> str:
     text = value if value == _MISSING else json.dumps(value, ensure_ascii=False)
-    return text if len(text) <= _CHARACTERS else f"{text[:_CHARACTERS]}…"
+    return text if len(text) <= _MAX_EXAMPLE_LENGTH else f"{text[:_MAX_EXAMPLE_LENGTH]}…"

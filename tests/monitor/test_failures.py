@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from monitor.build_log import clean, end, tail
+from monitor.build_log import clean, search_window, tail
 from monitor.failures import Exit, classify
 from tests.automation.tables import cases
 
@@ -103,8 +103,8 @@ def test_secrets_control_characters_and_kanikos_usage_go(text, cleaned):
 
 def test_the_end_of_a_log_has_100_lines_and_begins_with_a_whole_one():
     assert tail("".join(f"{n}\n" for n in range(500))).split("\n") == [str(n) for n in range(400, 500)]
-    assert end(b"one\ntwo\n") == b"one\ntwo\n"
-    assert end(b"token=" + b"x" * 65536 + b"\nthe cause\n") == b"the cause\n"
+    assert search_window(b"one\ntwo\n") == b"one\ntwo\n"
+    assert search_window(b"token=" + b"x" * 65536 + b"\nthe cause\n") == b"the cause\n"
 
 
 @given(st.text(max_size=300), st.integers(1, 60), st.builds(Exit, st.integers(1, 255), st.text(), st.text()))

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from monitor import trivy
-from monitor.event_sender import Answer, delay_seconds, retry_after
+from monitor.event_sender import DeliveryResult, delay_seconds, retry_after
 from monitor.kaniko import pushed_digest
-from monitor.pod_status import CalledOff, gone, verdict, waiting
+from monitor.pod_status import Cancelled, evaluate, result_for_missing_pod, track_waiting
 from monitor.settings import settings_from
 from tests.automation.tables import cases
 from tests.monitor.build_pod import DIGEST, RUNNING, ended, pod
@@ -32,7 +32,7 @@ def prepared(*codes):
 
 
 def named(result):
-    if result is None or isinstance(result, CalledOff):
+    if result is None or isinstance(result, Cancelled):
         return "called off" if result else "goes on"
     return f"{result.diagnosis.reason}: {result.diagnosis.message}" if result.diagnosis else "succeeded"
 
@@ -60,7 +60,7 @@ def named(result):
     (prepared(0, 1), False, "s3_access"),
 )
 def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expected):
-    assert named(verdict(found, NOW, RULES, stopping=stopping)).startswith(expected)
+    assert named(evaluate(found, NOW, RULES, stopping=stopping)).startswith(expected)
 
 
 @cases(
@@ -72,13 +72,15 @@ def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expect
     ("", "", 300, "never_scheduled: the build container did not start: Unschedulable: 0/3"),
 )
 def test_a_build_that_waits_for_one_thing_is_given_up_after_its_grace(first, then, seconds, expected):
-    began = waiting(pod(waiting={"reason": first}), NOW - timedelta(seconds=seconds), RULES, None)
+    began = track_waiting(pod(waiting={"reason": first}), NOW - timedelta(seconds=seconds), RULES, None)
     found = pod(waiting={"reason": then}, status={"conditions": [NO_ROOM]})
-    assert named(verdict(found, NOW, RULES, wait=waiting(found, NOW, RULES, began))) == expected
+    assert named(evaluate(found, NOW, RULES, wait=track_waiting(found, NOW, RULES, began))) == expected
 
 
 def test_a_pod_that_is_gone_has_failed_only_at_the_deadline():
-    found = [named(gone(created, NOW, RULES)) for created in (None, NOW, NOW - RULES.deadline)]
+    found = [
+        named(result_for_missing_pod(created, NOW, RULES)) for created in (None, NOW, NOW - RULES.deadline)
+    ]
     assert found == ["called off", "called off", "deadline: the build did not finish within 1800 s"]
 
 
@@ -101,10 +103,17 @@ def test_a_push_is_known_by_a_whole_line_in_a_regular_file(tmp_path):
 
 
 def test_pauses_double_up_to_half_a_minute_and_chance_takes_off_up_to_half():
-    pauses = [delay_seconds(tries, Answer(503, ""), 0) for tries in range(1, 10)]
+    pauses = [delay_seconds(tries, DeliveryResult(503, ""), 0) for tries in range(1, 10)]
     assert pauses == [0.25, 0.5, 1, 2, 4, 8, 16, 30, 30]
-    assert (delay_seconds(4, Answer(503, ""), 1), delay_seconds(1, Answer(400, ""), 0)) == (1, 30)
-    assert delay_seconds(10**6, Answer(None, ""), 0) == delay_seconds(1, Answer(429, "", 1e9), 1) == 30
+    assert (delay_seconds(4, DeliveryResult(503, ""), 1), delay_seconds(1, DeliveryResult(400, ""), 0)) == (
+        1,
+        30,
+    )
+    assert (
+        delay_seconds(10**6, DeliveryResult(None, ""), 0)
+        == delay_seconds(1, DeliveryResult(429, "", 1e9), 1)
+        == 30
+    )
 
 
 def test_retry_after_is_seconds_or_a_date():

@@ -2,11 +2,11 @@
 
 import pytest
 
-from monitor.trial.comparison import FAILS, MENDED, UNJUDGED, Answer, Comparison, Try
+from monitor.trial.comparison import FAILS, FIXED, UNJUDGED, Attempt, Comparison, Outcome
 
-SUCCESS, BUG = Answer({"rate": 1}), Answer(error="KeyError", message="KeyError: 'GBP'")
-NO_DATABASE = Answer(error="ConnectionError", message="ConnectionError: refused", needs="a database")
-FALLBACK = Answer({"rate": 0}, needs="a recorded response for GET /rate")
+SUCCESS, BUG = Outcome({"rate": 1}), Outcome(error="KeyError", message="KeyError: 'GBP'")
+NO_DATABASE = Outcome(error="ConnectionError", message="ConnectionError: refused", needs="a database")
+FALLBACK = Outcome({"rate": 0}, needs="a recorded response for GET /rate")
 
 
 @pytest.mark.parametrize(
@@ -14,8 +14,8 @@ FALLBACK = Answer({"rate": 0}, needs="a recorded response for GET /rate")
     [
         (BUG, NO_DATABASE, (UNJUDGED, "needs a database")),
         (BUG, FALLBACK, (UNJUDGED, "needs a recorded response for GET /rate")),
-        (BUG, SUCCESS, (MENDED, "KeyError")),
-        (BUG, Answer(error="TypeError", message="TypeError: no"), (FAILS, "TypeError: no")),
+        (BUG, SUCCESS, (FIXED, "KeyError")),
+        (BUG, Outcome(error="TypeError", message="TypeError: no"), (FAILS, "TypeError: no")),
         (NO_DATABASE, NO_DATABASE, (UNJUDGED, "needs a database")),
         # Otherwise a change would pass an approval gate by opening a connection in every invocation.
         (SUCCESS, NO_DATABASE, (FAILS, "ConnectionError: refused")),
@@ -23,5 +23,5 @@ FALLBACK = Answer({"rate": 0}, needs="a recorded response for GET /rate")
 )
 def test_needs_of_the_new_code_excuse_only_invocations_that_failed_before(old, new, expected):
     comparison = Comparison([bool(old.error)])
-    comparison.add(0, Try(old, old, new))
+    comparison.add(0, Attempt(old, old, new))
     assert comparison.findings()[0][:2] == expected

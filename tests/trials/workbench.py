@@ -108,7 +108,7 @@ class Workbench:
             ports = [
                 getattr(one, "port", 0) or one.started().port for one in (*self._old[name, len(calls)], new)
             ]
-            return caller.tried(requests, [caller.Function("127.0.0.1", port) for port in ports])
+            return caller.run_replay_test(requests, [caller.Function("127.0.0.1", port) for port in ports])
 
     def _runtime(self, name: str) -> Any:
         return self._runtimes[{"js": "nodejs", "go": "go"}.get(name.rpartition("-")[2], "python")]

@@ -12,7 +12,7 @@ from automation.events.scan_policy import Scan
 from automation.events.types import LEGACY, NEWER, PING, TYPES, convert
 from automation.functions.pods import event_lines
 from components.settings.scan import SEVERITIES
-from monitor.scan import failed
+from monitor.scan import failure_result
 from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
 from tests.automation.tables import cases, refused
 
@@ -218,7 +218,11 @@ def whole(kind, **fields):
     (COMPLETE, {"image_digest": DIGEST, "build_id": "b-1"}, {"image_digest": DIGEST, "build_id": "b-1"}),
     (COMPLETE, {"content_hash": "b" * 64, "job_name": "job"}, {"content_hash": "b" * 64, "job_name": "job"}),
     (COMPLETE, {"duration_ms": 1500, "cache_hits": 2}, {"duration_seconds": 1.5, "cache_hits": 2}),
-    (COMPLETE, {"scan": failed("a\nb")}, {"scan": Scan(status="failed", scanner="trivy", message="a b")}),
+    (
+        COMPLETE,
+        {"scan": failure_result("a\nb")},
+        {"scan": Scan(status="failed", scanner="trivy", message="a b")},
+    ),
     (COMPLETE, scan(counts={"HIGH": 2}), {"scan.counts": NO_FINDINGS | {"HIGH": 2}, "scan.fixable": {}}),
     (FAILED, {}, {"reason": "error", "message": ""}),
     (FAILED, {"status": "failed", "reason": "oom", "exit_code": 137}, {"reason": "oom", "exit_code": 137}),

@@ -11,7 +11,7 @@ from automation import schemas
 from automation.events.types import TYPES
 from automation.source.languages import LANGUAGES, RUNTIMES
 from components.manifests.function_variables import RESERVED
-from monitor.events import message
+from monitor.events import build_message
 from monitor.failures import Diagnosis, Reason
 from monitor.pod_status import Verdict
 from monitor.settings import Build
@@ -58,7 +58,7 @@ def report(diagnosis=None, digest=None):
     build = Build(**ids, job_name="kaniko-build-demo", image_uri="registry.test/f:d", content_hash="0" * 64)
     times = {"started_at": NOW, "completed_at": NOW}
     verdict = Verdict(diagnosis=diagnosis, image_digest=digest, exit_code=137 if diagnosis else 0, **times)
-    sent = message(build, verdict, pod_uid="u", log="line\n" * 200)
+    sent = build_message(build, verdict, pod_uid="u", log="line\n" * 200)
     return {"type": dict(sent.headers)["ce-type"], "data": json.loads(sent.body)}
 
 
