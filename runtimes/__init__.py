@@ -1,4 +1,5 @@
-"""The programs that turn a parser into a function: one folder a language, each free of dependencies.
+"""The runtime wrappers that serve a handler as a function, one folder per language.
 
-The folders are build inputs: automation copies them into build contexts, nothing imports them.
+They have no dependencies. They are build inputs: `automation` copies them into build contexts, and nothing
+imports them.
 """

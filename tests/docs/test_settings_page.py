@@ -37,7 +37,7 @@ class Listening(dict):
 
 def function_settings(environ):
     """Read what a function's wrapper reads: its settings, and where its spans go."""
-    if wrapper_settings.sends_spans(environ):
+    if wrapper_settings.is_tracing_enabled(environ):
         settings = wrapper_settings.Settings(function_name="f", function_namespace="n")
         tracing.create(environ, settings).close(1)
     return wrapper_settings.settings_from(environ)

@@ -12,9 +12,9 @@ from automation.durable.operations import CALLBACK, CHAINED_INVOKE, STEP, WAIT, 
 from automation.durable.orchestrator import InvocationOutcome
 from automation.errors import DependencyUnavailable
 from runtimes.python.wrapper.durable_calls import (
-    ANSWER_SECONDS,
-    LONG_SECONDS,
-    PAUSE_SECONDS,
+    LONG_INVOCATION_SECONDS,
+    OUTPUT_RETRY_SECONDS,
+    RETRY_DELAY_SECONDS,
     TIMEOUT_SECONDS,
 )
 from tests.simulation.durable_invariants import Invocation
@@ -163,10 +163,10 @@ class Handler:
 
     def _report_long_call(self):
         """Do what the wrapper's `LongCall` does."""
-        if self._ended.wait(LONG_SECONDS) or not self._report(None, self._ended.is_set):
+        if self._ended.wait(LONG_INVOCATION_SECONDS) or not self._report(None, self._ended.is_set):
             return
         self._ended.wait()
-        give_up_at = self._instance.monotonic() + ANSWER_SECONDS
+        give_up_at = self._instance.monotonic() + OUTPUT_RETRY_SECONDS
         if self._output:
             self._report(self._output, lambda: self._instance.monotonic() > give_up_at)
 
@@ -180,5 +180,5 @@ class Handler:
             except RequestRejected:
                 return False
             except DependencyUnavailable:
-                self._instance.sleep(PAUSE_SECONDS)
+                self._instance.sleep(RETRY_DELAY_SECONDS)
         return False

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, REPLICAS
 from automation.durable.operations import MAX_FAILURES, RequestRejected
 from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
-from runtimes.python.wrapper.durable_calls import LONG_SECONDS
+from runtimes.python.wrapper.durable_calls import LONG_INVOCATION_SECONDS
 from tests.simulation.scheduler import Process
 
 CLOCK_SKEW = 1.0
@@ -139,7 +139,7 @@ class Invariants:
             return False
         return invocation.accepted_at is None or (
             takeover.at - invocation.accepted_at >= RENEWED_SECONDS
-            and self._bucket.count_available_seconds(invocation.accepted_at) >= LONG_SECONDS / 2
+            and self._bucket.count_available_seconds(invocation.accepted_at) >= LONG_INVOCATION_SECONDS / 2
         )
 
     def _update_lapse(self, replica):

@@ -1,25 +1,28 @@
-"""The program around a Python parser: CloudEvents over HTTP in, response CloudEvents out.
+"""The Python runtime wrapper: receives CloudEvents over HTTP and returns response events.
 
-It stands in the image as the package `wrapper`, beside `packages` (the parser's dependencies) and `code` (the
-parser's files), and is started with `python -m wrapper`. Standard library only; Python 3.11 or newer. It
-knows nothing of Kubernetes, brokers or builds; its settings come from the environment (`settings.py`).
+In the image it is the package `wrapper`, next to `packages` (the dependencies) and `code` (the function's
+files). It is started with `python -m wrapper`. It uses only the standard library of Python 3.11 or newer. It
+is configured by environment variables (`settings.py`), and knows nothing of Kubernetes, Brokers or builds.
+Modules with the same name have the same job in all languages.
 
-Modules, lowest first: `http11` (bytes to requests, pure), `body_encodings`,
-`pending_connections`, `server` (sockets and threads), `settings`,
-`events` (requests to events, pure), `context` (the second argument of handlers), `own_loggers`, `logs`,
-`call_failures` (exceptions to error classes, pure), `handlers` (finding the function), `mixed_events` (the
-first argument of older functions), `crashes` (events that may end the process), `main_thread` (calls in it),
-`thread_affinity` (who needs it), `module_context` (what the parser's module has set for its thread),
-`results` (what handlers return, as JSON, pure), `invoker` (running the function within its time), `replies`
-(outcomes to responses, pure), `dead_letters` (events that are refused for good, pure), `durable` (events for
-durable functions, pure), `durable_checks` (their runs replayed without effects), `metrics`, `tracing`
-(spans), `kept_calls` (a sample of them) with `masks`, `text_search` and `outgoing_requests`, `routes`,
-`request_origins` (internal or public, pure), `public_requests` (admission on the headers), `shutdown`,
-`main`. Modules of the same name do the same in all languages.
-Web functions add `exchanges` (answers in pieces), `function_urls` (requests as AWS's events), `wsgi`, `asgi`,
-`applications` (these as handlers), `own_server` (a Procfile's as one), `response_headers` (cookies and
-preflights) and `web_routes`. `install_packages` is a program for the image's build.
+Modules, lowest layer first:
+- HTTP: `http11` (parser), `body_encodings`, `pending_connections`, `server` (sockets and threads).
+- Input: `settings`, `events` (CloudEvents decoding), `context` (the handler's second argument).
+- Logging: `own_loggers`, `logs`.
+- Handlers: `call_failures` (error classes), `handlers` (loading), `mixed_events` (the legacy first argument).
+- Invocation: `crashes` (crash isolation), `main_thread`, `thread_affinity`, `module_context`, `results` (JSON
+  encoding), `invoker` (timeouts).
+- Responses: `replies`, `dead_letters` (permanently rejected events).
+- Durable functions: `durable`, `durable_calls`, `durable_checks` (replays without side effects).
+- Telemetry: `metrics`, `tracing`, and `kept_calls` (invocation history) with `masks`, `text_search` and
+  `outgoing_requests`.
+- Serving: `routes`, `request_origins` (internal or public), `public_requests` (admission), `shutdown`,
+  `main`.
 
-Imports are relative, so that the package works under any name; heavy modules (asyncio, http.server, email,
-uuid) stay out of the start, which every cold start pays for.
+HTTP functions add `exchanges` (streamed responses), `function_urls` (AWS event format), `wsgi`, `asgi`,
+`applications` (adapters for both), `own_server` (Procfile servers), `response_headers` (cookies and
+preflights) and `web_routes`. `install_packages` runs during the image build.
+
+Imports are relative, so that the package works under any name. Heavy modules (asyncio, http.server, email,
+uuid) are imported lazily to keep cold starts fast.
 """

@@ -1,6 +1,7 @@
-"""Starts the function: `python wrapper`, the folder. `python -m wrapper` does the same.
+"""Starts the function, as `python wrapper` or `python -m wrapper`.
 
-The package is loaded under a name that no import statement can write: the parser's own modules may have any.
+The package is loaded under a name that is not a valid identifier, so it cannot collide with the function's
+own modules.
 """
 
 import os

@@ -1,7 +1,7 @@
-"""Web applications as handlers. Loaded for the web only.
+"""Adapts WSGI and ASGI applications to handlers. Imported only for HTTP functions.
 
-An application is told from a handler by its arguments: three are ASGI's, and `environ` or `start_response`
-WSGI's. An event reaches it as `POST /` with the event's data, and its answer becomes the call's result.
+An application is recognised by its parameters: three for ASGI, and `environ` or `start_response` for WSGI. An
+event reaches it as `POST /` with the event's data. Its response becomes the invocation's result.
 """
 
 import base64
@@ -24,54 +24,60 @@ if TYPE_CHECKING:
     from .asgi import Asgi
 
 _ATTRIBUTES = ("specversion", "id", "source", "type", "subject", "time")
-_SHOWN_BYTES = 200
+_MAX_ERROR_BODY_BYTES = 200
 
 
 class EventRefused(Exception):
-    """An application has answered an event with the status of an error."""
+    """An application responded to an event with an error status."""
 
-    __module__ = "builtins"  # errors show the name alone
+    __module__ = "builtins"  # Error messages show only the class name.
 
     def __init__(self, status: int, body: bytes) -> None:
-        said = " ".join(body[:_SHOWN_BYTES].decode(errors="replace").split())
+        excerpt = " ".join(body[:_MAX_ERROR_BODY_BYTES].decode(errors="replace").split())
         super().__init__(
-            f"events and invocations are sent to a web application as POST /, which returned {status}: {said}"
+            f"events and invocations are sent to a web application as POST /, which returned {status}: {excerpt}"
         )
         self.retryable = status in (408, 429) or status >= 500
 
 
 class Application(Handler):
-    """One whose function takes an exchange. It is called with a request's, or with an event's data."""
+    """A handler whose function takes an Exchange. It is invoked with an Exchange or event data."""
 
     lifespan: "Asgi | None" = None
     stop: Callable[[float], None] | None = None
-    """Ends a server of its own, and waits for that up to so many seconds."""
+    """Stops a custom server, and waits up to the given number of seconds."""
 
     def __call__(self, data: Any, context: Context) -> Any:
-        """Have the application answer; the result may be awaitable."""
-        exchange = data if isinstance(data, Exchange) else Exchange(_request_of(data, context))
+        """Run the application. The result may be awaitable."""
+        exchange = data if isinstance(data, Exchange) else Exchange(_request_from_event(data, context))
 
         def result() -> dict[str, Any] | None:
             if not exchange.ended and not exchange.is_gone():
                 raise RuntimeError("the application returned before completing its response")
-            return None if exchange is data else _result_of(exchange)
+            return None if exchange is data else _result_from_response(exchange)
 
         running = self.function(exchange)
-        return result() if running is None else _after(running, result)
+        return result() if running is None else _await_then(running, result)
 
 
-def fitted(name: str, function: Callable[..., Any]) -> Application | None:
-    """Return an application as a handler; None if it is no application."""
+def adapt_application(name: str, function: Callable[..., Any]) -> Application | None:
+    """Wrap a WSGI or ASGI application as a handler. Return None for any other callable."""
     try:
         parameters = inspect.signature(function).parameters
     except (ValueError, TypeError):
         return None
     if "environ" in parameters or "start_response" in parameters:
         return Application(name, functools.partial(wsgi.serve, function), True)
-    needed = [each for each in parameters.values() if each.default is each.empty]
-    if sum(each.kind in (each.POSITIONAL_ONLY, each.POSITIONAL_OR_KEYWORD) for each in needed) != 3:
+    required = [parameter for parameter in parameters.values() if parameter.default is parameter.empty]
+    if (
+        sum(
+            parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD)
+            for parameter in required
+        )
+        != 3
+    ):
         return None
-    from .asgi import Asgi  # asyncio is not loaded for nothing
+    from .asgi import Asgi  # Imported lazily, because it loads asyncio.
 
     asgi = Asgi(function)
     application = Application(name, asgi.serve, True)
@@ -79,34 +85,34 @@ def fitted(name: str, function: Callable[..., Any]) -> Application | None:
     return application
 
 
-async def _after(running: Awaitable[None], result: Callable[[], Any]) -> Any:
+async def _await_then(running: Awaitable[None], result: Callable[[], Any]) -> Any:
     await running
     return result()
 
 
-def _request_of(data: Any, context: Context) -> Request:
+def _request_from_event(data: Any, context: Context) -> Request:
     event = context.event
     if isinstance(data, bytes):
-        kind, body = "application/octet-stream", data
+        content_type, body = "application/octet-stream", data
     else:
-        kind, body = (
+        content_type, body = (
             "application/json",
             json.dumps({} if data is None else data, separators=(",", ":")).encode(),
         )
     headers = {f"ce-{name}": quote(value) for name in _ATTRIBUTES if (value := getattr(event, name))}
-    headers |= {"host": "localhost", "content-type": kind, "content-length": str(len(body))}
+    headers |= {"host": "localhost", "content-type": content_type, "content-length": str(len(body))}
     return Request("POST", "/", headers, body, False)
 
 
-def _result_of(exchange: Exchange) -> dict[str, Any]:
-    """Return an answer as a handler would have returned it. Raises EventRefused."""
-    body, kind = bytes(exchange.body), exchange.header("content-type")
+def _result_from_response(exchange: Exchange) -> dict[str, Any]:
+    """Convert a response to a handler's return value. Raises EventRefused."""
+    body, content_type = bytes(exchange.body), exchange.header("content-type")
     if exchange.status >= 400:
         raise EventRefused(exchange.status, body)
     result = {"statusCode": exchange.status}
     if not body:
         return {**result, "body": None}
     with contextlib.suppress(ValueError):
-        if is_text(kind):
-            return {**result, "body": json.loads(body) if "json" in kind else body.decode()}
+        if is_text(content_type):
+            return {**result, "body": json.loads(body) if "json" in content_type else body.decode()}
     return {**result, "body": base64.b64encode(body).decode(), "isBase64Encoded": True}

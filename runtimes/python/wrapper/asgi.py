@@ -1,4 +1,7 @@
-"""Applications by ASGI (https://asgi.readthedocs.io), such as FastAPI's: HTTP and lifespan, no WebSockets."""
+"""Serves ASGI applications, such as FastAPI. Supports HTTP and lifespan, but not WebSockets.
+
+See https://asgi.readthedocs.io.
+"""
 
 import asyncio
 import contextlib
@@ -11,10 +14,10 @@ from .exchanges import Exchange
 Message = dict[str, Any]
 
 _VERSIONS = {"version": "3.0", "spec_version": "2.3"}
-_LOOK_SECONDS = 0.25
-"""How late an application hears that its caller has gone."""
-_AT_ONCE_BYTES = 16 * 1024
-"""A first piece up to this fits into the socket's buffer. Others may wait, which the loop must not."""
+_DISCONNECT_POLL_SECONDS = 0.25
+"""Maximum delay before an application learns that its client has disconnected."""
+_INLINE_WRITE_BYTES = 16 * 1024
+"""A first chunk of this size fits the socket buffer. Other writes could block the event loop."""
 
 
 class Asgi:
@@ -24,45 +27,47 @@ class Asgi:
         self._application = application
         self._state: dict[str, Any] = {}
         self._background: set[asyncio.Future[None]] = set()
-        """Requests that are answered and still at work."""
+        """Requests that have responded and are still running background tasks."""
         self._to_lifespan: asyncio.Queue[Message] = asyncio.Queue()
         self._from_lifespan: asyncio.Queue[Message] = asyncio.Queue()
         self._lifespan: asyncio.Future[None] | None = None
 
-    async def begin(self) -> None:
-        """Run what the application does at its start. Raises RuntimeError."""
-        self._lifespan = asyncio.ensure_future(self._live())
-        await self._tell("lifespan.startup")
+    async def startup(self) -> None:
+        """Run the application's lifespan startup. Raises RuntimeError."""
+        self._lifespan = asyncio.ensure_future(self._run_lifespan())
+        await self._send_lifespan_event("lifespan.startup")
 
-    async def end(self) -> None:
-        """Wait for its work in the background, and run what it does at its end. Raises RuntimeError."""
+    async def shutdown(self) -> None:
+        """Wait for background tasks, and run the lifespan shutdown. Raises RuntimeError."""
         if self._background:
             await asyncio.wait(self._background)
         if self._lifespan and not self._lifespan.done():
-            await self._tell("lifespan.shutdown")
+            await self._send_lifespan_event("lifespan.shutdown")
 
-    async def _live(self) -> None:
+    async def _run_lifespan(self) -> None:
         scope = {"type": "lifespan", "asgi": {"version": "3.0"}, "state": self._state}
-        with contextlib.suppress(Exception):  # by which an application says that it has no lifespan
+        with contextlib.suppress(Exception):  # An application without lifespan support raises.
             await self._application(scope, self._to_lifespan.get, self._from_lifespan.put)
         self._from_lifespan.put_nowait({"type": "ended"})
 
-    async def _tell(self, what: str) -> None:
-        self._to_lifespan.put_nowait({"type": what})
-        answer = await self._from_lifespan.get()
-        if answer["type"].endswith(".failed"):
-            raise RuntimeError(answer.get("message", "").strip())
+    async def _send_lifespan_event(self, event_type: str) -> None:
+        self._to_lifespan.put_nowait({"type": event_type})
+        reply = await self._from_lifespan.get()
+        if reply["type"].endswith(".failed"):
+            raise RuntimeError(reply.get("message", "").strip())
 
     async def serve(self, exchange: Exchange) -> None:
-        """Have the application answer a request. Raises what the application raises.
+        """Run the application for one request. Raises what the application raises.
 
-        The call ends with its answer: the connection's next request must not wait for background tasks.
+        The invocation ends with the response, so that the connection's next request does not wait for
+        background tasks.
         """
-        talk = _Talk(exchange)
-        task = asyncio.ensure_future(self._application(self._scope(exchange), talk.receive, talk.send))
+        channel = _RequestChannel(exchange)
+        task = asyncio.ensure_future(self._application(self._scope(exchange), channel.receive, channel.send))
         try:
-            await asyncio.wait((task, talk.answered), return_when=asyncio.FIRST_COMPLETED)
-            if task.done() or exchange.status >= 500:  # frameworks raise the error after their answer to it
+            await asyncio.wait((task, channel.responded), return_when=asyncio.FIRST_COMPLETED)
+            # Frameworks raise an error after they have sent its 500 response.
+            if task.done() or exchange.status >= 500:
                 await task
                 return
         except asyncio.CancelledError:
@@ -94,20 +99,20 @@ class Asgi:
         }
 
 
-class _Talk:
-    """The messages of one request."""
+class _RequestChannel:
+    """The ASGI `receive` and `send` callables of one request."""
 
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
         self._has_body = False
-        self.answered: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.responded: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def receive(self) -> Message:
         if not self._has_body:
             self._has_body = True
             return {"type": "http.request", "body": self._exchange.request.body, "more_body": False}
-        while not self.answered.done() and not self._exchange.is_gone():
-            await asyncio.wait((self.answered,), timeout=_LOOK_SECONDS)
+        while not self.responded.done() and not self._exchange.is_gone():
+            await asyncio.wait((self.responded,), timeout=_DISCONNECT_POLL_SECONDS)
         return {"type": "http.disconnect"}
 
     async def send(self, message: Message) -> None:
@@ -119,12 +124,12 @@ class _Talk:
                 ((name.decode("latin-1"), text.decode("latin-1")) for name, text in headers),
             )
             return
-        piece, last = message.get("body", b""), not message.get("more_body")
-        if exchange.begun or len(piece) > _AT_ONCE_BYTES:
-            await asyncio.to_thread(exchange.write, piece, last=last)
+        chunk, last = message.get("body", b""), not message.get("more_body")
+        if exchange.begun or len(chunk) > _INLINE_WRITE_BYTES:
+            await asyncio.to_thread(exchange.write, chunk, last=last)
         else:
-            exchange.write(piece, last=last)
+            exchange.write(chunk, last=last)
         if last:
-            self.answered.set_result(None)
+            self.responded.set_result(None)
         elif exchange.broken:
             raise ConnectionAbortedError("the client disconnected")

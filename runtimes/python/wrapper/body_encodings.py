@@ -1,48 +1,48 @@
-"""Bodies that are no plain UTF-8: packed by gzip, or texts in another charset. Pure.
+"""Decodes bodies that are gzip-compressed or not UTF-8. Pure.
 
-Loaded when one comes, as they are rare.
+Imported lazily, because such bodies are rare.
 """
 
 import codecs
 import re
 import zlib
 
-MOST_BYTES = 10 * 1024 * 1024
-"""Length of an unpacked body: a short one may hold gigabytes."""
-_GZIP = 31
-"""What zlib calls the format."""
+MAX_BYTES = 10 * 1024 * 1024
+"""Maximum decompressed size. A small body can expand to gigabytes."""
+_GZIP_WBITS = 31
+"""The `wbits` value that selects the gzip format in zlib."""
 _CHARSET = re.compile(r"""charset\s*=\s*["']?([\w.:-]+)""", re.IGNORECASE)
-_ON_THE_WEB = {"ascii": "cp1252", "iso8859-1": "cp1252"}
-"""What senders mean by some names."""
+_CHARSET_ALIASES = {"ascii": "cp1252", "iso8859-1": "cp1252"}
+"""Web clients mean windows-1252 by these names."""
 
 
-def unpacked(body: bytes, encoding: str) -> bytes:
-    """Return a body without its content encoding. Raises LookupError if that is not known, or ValueError."""
+def decompress(body: bytes, encoding: str) -> bytes:
+    """Undo a body's content encoding. Raises LookupError if it is unknown, or ValueError."""
     if encoding.lower() in ("", "identity"):
         return body
     if encoding.lower() not in ("gzip", "x-gzip"):
         raise LookupError(
             f"content-encoding {encoding[:40]!r} is not supported; send the body uncompressed or use gzip"
         )
-    unpacker = zlib.decompressobj(_GZIP)
+    decompressor = zlib.decompressobj(_GZIP_WBITS)
     try:
-        data = unpacker.decompress(body, MOST_BYTES + 1)
+        data = decompressor.decompress(body, MAX_BYTES + 1)
     except zlib.error as error:
         raise ValueError("content-encoding is gzip, but the body is not valid gzip data") from error
-    if len(data) > MOST_BYTES:
-        raise ValueError(f"the body exceeds {MOST_BYTES} bytes after decompression")
-    if not unpacker.eof:
+    if len(data) > MAX_BYTES:
+        raise ValueError(f"the body exceeds {MAX_BYTES} bytes after decompression")
+    if not decompressor.eof:
         raise ValueError("content-encoding is gzip, but the body is truncated")
     return data
 
 
-def text_of(body: bytes, content_type: str) -> str:
-    """Return a text in the charset that its content type names. Raises ValueError."""
-    named = _CHARSET.search(content_type)
-    if not named:
+def decode_charset(body: bytes, content_type: str) -> str:
+    """Decode a body with the charset in its content type. Raises ValueError."""
+    match = _CHARSET.search(content_type)
+    if not match:
         raise ValueError("the body is not UTF-8; specify a charset, as in text/csv; charset=windows-1252")
     try:
-        found = codecs.lookup(named[1]).name
-        return body.decode(_ON_THE_WEB.get(found, found))
+        charset = codecs.lookup(match[1]).name
+        return body.decode(_CHARSET_ALIASES.get(charset, charset))
     except (LookupError, UnicodeError) as error:
-        raise ValueError(f"the body is not UTF-8 and cannot be decoded as {named[1]}") from error
+        raise ValueError(f"the body is not UTF-8 and cannot be decoded as {match[1]}") from error

@@ -1,15 +1,15 @@
-"""How calls end, and exceptions to the platform's error classes.
+"""Invocation outcomes, and the mapping from exceptions to the platform's error classes.
 
-    class             retryable  HTTP  when
-    VALIDATION_ERROR  no         422   ValueError, TypeError: not what the parser takes; 400: no event at all
-    RUNTIME_ERROR     no         422   any other exception of the parser; a result that is not JSON
-    TRANSIENT_ERROR   yes        500   the network failed, or a server said by HTTP that it is busy
-    SYSTEM_ERROR      yes        500   no memory; 503: no room, or shutting down
-    TIMEOUT_ERROR     yes        504   the parser took longer than TIMEOUT_SECONDS
+  class             retryable  HTTP  when
+  VALIDATION_ERROR  no         422   ValueError or TypeError in the handler; 400: not an event
+  RUNTIME_ERROR     no         422   any other exception; a result that is not JSON
+  TRANSIENT_ERROR   yes        500   a network failure, or a retryable HTTP status
+  SYSTEM_ERROR      yes        500   out of memory; 503: at capacity, or shutting down
+  TIMEOUT_ERROR     yes        504   the handler took longer than TIMEOUT_SECONDS
 
-What an exception was raised from counts as well: clients have classes of their own for what the network does.
-One that has a boolean attribute `retryable` decides for itself. Why 422: a Knative trigger retries
-5xx and sends other statuses to the dead-letter sink at once.
+An exception's causes are also classified, because client libraries wrap network errors. A boolean `retryable`
+attribute on an exception overrides the classification. Permanent errors use 422, because a Knative Trigger
+retries 5xx and sends other statuses to the dead-letter sink immediately.
 """
 
 import enum
@@ -18,34 +18,34 @@ import re
 import traceback
 from typing import Any, NamedTuple
 
-from .pending_connections import unanswered
+from .pending_connections import pending_address
 
-_NETWORK = frozenset(
+_NETWORK_ERRNOS = frozenset(
     {errno.ECONNREFUSED, errno.ECONNRESET, errno.ECONNABORTED, errno.EPIPE, errno.ETIMEDOUT, errno.EHOSTDOWN}
     | {errno.EHOSTUNREACH, errno.ENETDOWN, errno.ENETRESET, errno.ENETUNREACH}
 )
-_NAMES_NETWORK = re.compile(
+_NETWORK_CLASS_NAME = re.compile(
     r"(?:(?:Connect(?:ion)?|Disconnected|Network|Reconnect|RemoteProtocol|Tim(?:eo|edO)ut)"
     r"(?:Closed|Lost|Refused|Reset)?(?:Error|Exception|Failure)?|IncompleteRead(?:Error)?|ChunkedEncodingError"
     r"|gaierror|herror)$"
 )
-"""Names of classes, here or in any client, that say that the network failed."""
-_OF_DATABASES = frozenset({"OperationalError", "InterfaceError"})
-"""PEP 249's classes for lost connections, but also for much else: only the text tells."""
-_LOST = re.compile(
+"""Matches the names of network error classes, in the standard library or any client."""
+_DATABASE_ERRORS = frozenset({"OperationalError", "InterfaceError"})
+"""PEP 249 uses these classes for lost connections and much else, so the message decides."""
+_CONNECTION_LOST = re.compile(
     r"refused|timed out|unreachable|no route|reset by peer|closed the connection|lost connection|gone away"
     r"|(?:can't|could not|failed to) (?:connect|resolve|translate host)",
     re.IGNORECASE,
 )
-_LATE = re.compile(r"timed? ?out", re.IGNORECASE)
-_DENIED = re.compile(r"^[\w.]*Auth\w*Error\b|CERTIFICATE_VERIFY_FAILED")
-"""What clients count among the failures of connections, and is no better the next time."""
-_EXHAUSTED = frozenset({errno.ENOSPC, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EDQUOT})
-_OF_SQLITE = ("readonly database", "unable to open database file")
-_OF_EVENT = re.compile(
+_TIMEOUT_TEXT = re.compile(r"timed? ?out", re.IGNORECASE)
+_AUTH_FAILURE = re.compile(r"^[\w.]*Auth\w*Error\b|CERTIFICATE_VERIFY_FAILED")
+"""Errors that clients report as connection failures, but that a retry cannot fix."""
+_EXHAUSTION_ERRNOS = frozenset({errno.ENOSPC, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EDQUOT})
+_SQLITE_WRITE_ERRORS = ("readonly database", "unable to open database file")
+_MISSING_EVENT_ATTRIBUTE = re.compile(
     r"^(?:AttributeError: 'dict' object has no attribute|KeyError:) '(envelope|source|type|subject)'"
 )
-"""What code may say that expects the event where it gets the data."""
+"""Errors of code that expects the whole event but receives only its data."""
 MAX_MESSAGE_CHARACTERS = 2000
 MAX_STACK_CHARACTERS = 16_000
 
@@ -61,7 +61,7 @@ class Code(enum.StrEnum):
 
 
 class Failure(NamedTuple):
-    """Why a call has no result."""
+    """Why an invocation has no result."""
 
     code: Code
     message: str
@@ -75,7 +75,7 @@ class Failure(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """How a call ended: the result as JSON text, or why there is none; never both."""
+    """An invocation's outcome: its result as JSON or its failure, never both."""
 
     result: str | None
     failure: Failure | None
@@ -83,25 +83,25 @@ class Outcome(NamedTuple):
 
 
 class ResultNotJson(Exception):
-    """The handler returned a value that JSON cannot hold."""
+    """The handler returned a value that cannot be serialized as JSON."""
 
-    __module__ = "builtins"  # errors show the name alone
+    __module__ = "builtins"  # Error messages show only the class name.
 
 
 def from_exception(error: BaseException) -> Failure:
     """Classify what a handler raised."""
     causes = _causes(error)
     code, kind = _classify(error, causes)
-    wishes = (_said(each, "retryable") for each in causes)
-    wish = next((each for each in wishes if isinstance(each, bool)), None)
-    if wish is True and code in (Code.RUNTIME, Code.VALIDATION):
+    overrides = (_safe_getattr(cause, "retryable") for cause in causes)
+    override = next((value for value in overrides if isinstance(value, bool)), None)
+    if override is True and code in (Code.RUNTIME, Code.VALIDATION):
         code = Code.TRANSIENT
-    elif wish is False and code not in (Code.RUNTIME, Code.VALIDATION):
+    elif override is False and code not in (Code.RUNTIME, Code.VALIDATION):
         code = Code.RUNTIME
     retryable = code not in (Code.RUNTIME, Code.VALIDATION)
-    text = _text(error)
-    if kind == "network" and _LATE.search(text) and (address := unanswered()):
-        text += f"; {_closed(address)}"
+    text = _error_message(error)
+    if kind == "network" and _TIMEOUT_TEXT.search(text) and (address := pending_address()):
+        text += f"; {_blocked_connection_hint(address)}"
     return Failure(code, text, retryable, 500 if retryable else 422, kind, _format_stack(error))
 
 
@@ -116,14 +116,16 @@ def _format_stack(error: BaseException) -> str:
 
 
 def timed_out(seconds: float, limit: str = "spec.timeoutSeconds") -> Failure:
-    """Return the failure of a call that took longer than its time, and of what limited that."""
+    """Return the failure of an invocation that exceeded its timeout. `limit` names the setting."""
     message = f"the handler did not return within {seconds:.3g} s ({limit})"
-    if address := unanswered():
-        return Failure(Code.TRANSIENT, f"{message}: {_closed(address)}", True, 500, "network")
+    if address := pending_address():
+        return Failure(
+            Code.TRANSIENT, f"{message}: {_blocked_connection_hint(address)}", True, 500, "network"
+        )
     return Failure(Code.TIMEOUT, message, True, 504, "timeout")
 
 
-def _closed(address: str) -> str:
+def _blocked_connection_hint(address: str) -> str:
     return (
         f"it is still trying to connect to {address}; functions can only reach port 443 and their "
         "`connections`"
@@ -131,41 +133,41 @@ def _closed(address: str) -> str:
 
 
 def past_deadline() -> Failure:
-    """Return the failure of an event that came after its own deadline; a retry would come later still."""
+    """Return the failure of an event that arrived after its deadline. A retry would be later still."""
     message = "the event arrived after its metadata.deadlineAt; the handler was not called"
     return Failure(Code.TIMEOUT, message, False, 504, "timeout")
 
 
 def invalid_request(message: str, status: int = 400) -> Failure:
-    """Return the failure of a request that holds no event."""
+    """Return the failure of a request that is not a valid event."""
     return Failure(Code.VALIDATION, message, False, status, "request")
 
 
 def saturated(limit: int) -> Failure:
-    """Return the failure of a call that found no free place in time."""
+    """Return the failure of an invocation that got no concurrency slot in time."""
     message = f"{limit} invocations are running (MAX_CONCURRENCY) and none finished in time"
     return Failure(Code.SYSTEM, message, True, 503, "other")
 
 
-def caller_gone() -> Failure:
-    """Return the failure of a call that waited for longer than its caller did."""
+def client_disconnected() -> Failure:
+    """Return the failure of an invocation whose client disconnected while it was queued."""
     return Failure(Code.SYSTEM, "the client disconnected; the handler was not called", True, 503, "other")
 
 
 def shutting_down() -> Failure:
-    """Return the failure of a call that came while the instance no longer takes any."""
+    """Return the failure of an invocation that arrived during shutdown."""
     return Failure(Code.SYSTEM, "the instance is shutting down", True, 503, "other")
 
 
-def platform_away(why: str) -> Failure:
-    """Return the failure of a call for a durable run while the service does not say whether it makes it."""
+def control_plane_unavailable(reason: str) -> Failure:
+    """Return the failure of a durable invocation that the control plane could not verify."""
     return Failure(
-        Code.SYSTEM, f"cannot verify this invocation with the control plane: {why}", True, 503, "other"
+        Code.SYSTEM, f"cannot verify this invocation with the control plane: {reason}", True, 503, "other"
     )
 
 
-def too_long(size: int, limit: int) -> Failure:
-    """Return the failure of a call whose answer the Broker would not take, however often it is made."""
+def result_too_large(size: int, limit: int) -> Failure:
+    """Return the permanent failure of an invocation whose response is too large for the Broker."""
     message = (
         f"the result is {size} bytes, but at most {limit} are allowed; store the result and return "
         "its location"
@@ -173,81 +175,91 @@ def too_long(size: int, limit: int) -> Failure:
     return Failure(Code.RUNTIME, message, False, 422, "runtime")
 
 
-def bad_answer(message: str) -> Failure:
-    """Return the failure of a request of the web whose answer is a server's error, or cannot be sent."""
+def bad_response(message: str) -> Failure:
+    """Return the failure of an HTTP request whose response is a server error, or cannot be sent."""
     return Failure(Code.RUNTIME, message, False, 500, "runtime")
 
 
 def _causes(error: BaseException) -> list[BaseException]:
-    """Return an exception and all that it was raised from; not what was being handled when it was raised."""
-    found: dict[int, BaseException] = {}
-    waiting: list[object] = [error]
-    for each in waiting:
-        if isinstance(each, BaseException) and id(each) not in found:
-            found[id(each)] = each
-            waiting += [each.__cause__, _said(each, "reason")]  # the latter is urllib's and urllib3's
-            waiting += each.exceptions if isinstance(each, BaseExceptionGroup) else ()
-    return list(found.values())
+    """Return an exception and its explicit causes. The implicit `__context__` is not followed."""
+    causes: dict[int, BaseException] = {}
+    pending: list[object] = [error]
+    for candidate in pending:
+        if isinstance(candidate, BaseException) and id(candidate) not in causes:
+            causes[id(candidate)] = candidate
+            pending += [
+                candidate.__cause__,
+                _safe_getattr(candidate, "reason"),
+            ]  # urllib and urllib3 use `reason`.
+            pending += candidate.exceptions if isinstance(candidate, BaseExceptionGroup) else ()
+    return list(causes.values())
 
 
 def _classify(error: BaseException, causes: list[BaseException]) -> tuple[Code, str]:
-    numbers = {each.errno for each in causes if isinstance(each, OSError) and isinstance(each.errno, int)}
-    if any(isinstance(each, MemoryError) for each in causes):
+    errnos = {cause.errno for cause in causes if isinstance(cause, OSError) and isinstance(cause.errno, int)}
+    if any(isinstance(cause, MemoryError) for cause in causes):
         return Code.SYSTEM, "memory"
-    if numbers & _EXHAUSTED:
+    if errnos & _EXHAUSTION_ERRNOS:
         return Code.SYSTEM, "other"
-    if any(isinstance(each, ImportError) for each in causes):
+    if any(isinstance(cause, ImportError) for cause in causes):
         return Code.RUNTIME, "import"
-    if errno.EROFS in numbers or any(isinstance(each, PermissionError) for each in causes):
+    if errno.EROFS in errnos or any(isinstance(cause, PermissionError) for cause in causes):
         return Code.RUNTIME, "permission"
-    is_of_network = numbers & _NETWORK or any(map(_names_network, causes)) or any(map(_is_busy, causes))
-    if is_of_network and not any(_DENIED.search(_described(each)) for each in causes):
+    is_network_error = (
+        errnos & _NETWORK_ERRNOS
+        or any(map(_is_network_error, causes))
+        or any(map(_is_retryable_http_error, causes))
+    )
+    if is_network_error and not any(_AUTH_FAILURE.search(_format_exception(cause)) for cause in causes):
         return Code.TRANSIENT, "network"
     if isinstance(error, ValueError | TypeError):
         return Code.VALIDATION, "validation"
     return Code.RUNTIME, "runtime"
 
 
-def _names_network(error: BaseException) -> bool:
-    names = {each.__name__ for each in type(error).__mro__}
-    if any(map(_NAMES_NETWORK.search, names)):
+def _is_network_error(error: BaseException) -> bool:
+    names = {base.__name__ for base in type(error).__mro__}
+    if any(map(_NETWORK_CLASS_NAME.search, names)):
         return True
-    return not names.isdisjoint(_OF_DATABASES) and _LOST.search(_described(error)) is not None
+    return (
+        not names.isdisjoint(_DATABASE_ERRORS)
+        and _CONNECTION_LOST.search(_format_exception(error)) is not None
+    )
 
 
-def _is_busy(error: BaseException) -> bool:
-    """Return whether an exception is an answer by HTTP, or holds one, that says to come again."""
-    answer = _said(error, "response")
-    answer = error if answer is None else answer
-    status = _said(answer, "status_code") or _said(answer, "status")
-    if not isinstance(status, int) or _said(answer, "headers") is None:
+def _is_retryable_http_error(error: BaseException) -> bool:
+    """Return whether an exception is, or contains, an HTTP response with a retryable status."""
+    response = _safe_getattr(error, "response")
+    response = error if response is None else response
+    status = _safe_getattr(response, "status_code") or _safe_getattr(response, "status")
+    if not isinstance(status, int) or _safe_getattr(response, "headers") is None:
         return False
     return status in (408, 429) or status >= 500
 
 
-def _said(error: object, name: str) -> Any:
-    """Return an attribute that an exception of anybody's may have."""
+def _safe_getattr(error: object, name: str) -> Any:
+    """Return an attribute of an arbitrary object; None if it is missing or raises."""
     try:
         return getattr(error, name, None)
-    except Exception:  # a property may do anything
+    except Exception:  # A property can raise anything.
         return None
 
 
-def _described(error: BaseException) -> str:
+def _format_exception(error: BaseException) -> str:
     return "".join(traceback.format_exception_only(type(error), error)).strip()
 
 
-def _text(error: BaseException) -> str:
+def _error_message(error: BaseException) -> str:
     if isinstance(error, SystemExit):
         return f"the handler called sys.exit({error.code!r}); return a result or raise an error instead"
-    text = _described(error)[:MAX_MESSAGE_CHARACTERS]
-    return text + place_to_write(error, text)
+    text = _format_exception(error)[:MAX_MESSAGE_CHARACTERS]
+    return text + hint_for_error(error, text)
 
 
-def place_to_write(error: BaseException, text: str) -> str:
+def hint_for_error(error: BaseException, text: str) -> str:
     """Return a hint on writable folders if a file could not be written, or on the event's attributes."""
-    if _OF_EVENT.search(text):
+    if _MISSING_EVENT_ATTRIBUTE.search(text):
         return "; to read CloudEvent attributes, use context.event or set HANDLER_EVENT to mixed"
-    refused = isinstance(error, OSError) and error.filename and error.errno in (errno.EROFS, errno.EACCES)
-    told = any(each in text for each in _OF_SQLITE)
-    return "; functions can only write files under /tmp" if refused or told else ""
+    is_denied = isinstance(error, OSError) and error.filename and error.errno in (errno.EROFS, errno.EACCES)
+    is_sqlite = any(message in text for message in _SQLITE_WRITE_ERRORS)
+    return "; functions can only write files under /tmp" if is_denied or is_sqlite else ""

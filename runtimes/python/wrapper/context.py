@@ -1,4 +1,4 @@
-"""The context of a call, which handlers get, and the ids of log records."""
+"""The invocation context that handlers receive, and the IDs in log records."""
 
 import contextvars
 import logging
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
     from .call_failures import Outcome
 
     class Outgoing(Protocol):
-        """A request that a call has sent; see `outgoing_requests.py`."""
+        """An outbound request of an invocation; see `outgoing_requests.py`."""
 
         sent: bytes
         received: bytes
 
-        def told(self) -> dict[str, Any]: ...  # noqa: D102
+        def as_record(self) -> dict[str, Any]: ...  # noqa: D102
 
     class Recording(Protocol):
-        """The spans of a call; see `tracing.py`."""
+        """The spans of an invocation; see `tracing.py`."""
 
         def record(self, outcome: Outcome) -> None: ...  # noqa: D102
         def finish(self) -> None: ...  # noqa: D102
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 _TRACEPARENT = re.compile(
     r"[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(?:(?<!^00.{53})-[\x21-\x7e]*)?"
 )
-"""In version 00 nothing follows."""
+"""Version 00 allows no further fields."""
 _TRACESTATE = re.compile(r"[\t\x20-\x7e]{0,512}")
 """The longest tracestate that the W3C's Trace Context requires to be propagated; longer ones are dropped."""
 _LOGGER = logging.getLogger("function")
@@ -42,9 +42,9 @@ _CORRELATION = re.compile(r"[\x21-\x7e]{1,256}")
 
 
 class Trace(NamedTuple):
-    """A W3C trace context; its texts are empty if the request had none, or a malformed one.
+    """A W3C trace context. Its fields are empty if the request had none, or a malformed one.
 
-    It is the handler's span where spans are sent, else the sender's.
+    It identifies the handler's span if spans are exported, otherwise the sender's.
     """
 
     traceparent: str = ""
@@ -64,24 +64,24 @@ class Context:
     third_party_id: str
     parser_id: str
     invocation_id: str
-    """New for every call, a redelivery of the same event included."""
+    """Unique for every invocation, including a redelivery of the same event."""
     correlation_id: str
-    """The same for all events and calls that follow from one event."""
+    """The same for all events and invocations that result from one event."""
     trace: Trace
     metadata: Mapping[str, Any]
-    """Those of an invocation event: `retryCount`, `deadlineAt` and others of its sender; else empty."""
+    """An invocation event's metadata, such as `retryCount` and `deadlineAt`; otherwise empty."""
     cold_start: bool
-    """Whether this is the instance's first call."""
+    """Whether this is the instance's first invocation."""
     deadline: float
     """The handler's deadline on the clock of time.monotonic(); set when the handler begins."""
     context_id: str
     """The scheduler's `contextId`, if the reply must contain it; else empty."""
     logger: logging.Logger
-    """Its records carry the call's ids, like those of any other logger while the handler runs."""
+    """Its records include the invocation's IDs, like those of any logger while the handler runs."""
     recording: "Recording | None"
-    """The spans of the call; None if it is not sampled."""
+    """The spans of the invocation; None if it is not sampled."""
     requests: "tuple[Outgoing, ...]" = ()
-    """Those that the call has sent, where they are kept."""
+    """The invocation's outbound requests, if they are recorded."""
 
     def __init__(
         self,
@@ -129,20 +129,20 @@ class Context:
 
 
 current: contextvars.ContextVar[Context | None] = contextvars.ContextVar("current", default=None)
-"""The call that the running code belongs to."""
+"""The invocation that the running code belongs to."""
 
 
 def new_id() -> str:
-    """Return a random UUID (version 4) as text; safe from any thread.
+    """Return a random UUID (version 4) as a string. Thread-safe.
 
-    The uuid module is worth 8 ms of a cold start. Many ids are made at once, with one system call.
+    Importing uuid would add 8 ms to a cold start. IDs are generated in batches, with one system call.
     """
     while True:
         try:
             return _ids.pop()  # atomic
         except IndexError:
-            fresh = os.urandom(16 * _IDS_AT_ONCE).hex()
-            _ids.extend(_uuid(fresh[at : at + 32]) for at in range(0, len(fresh), 32))
+            digits = os.urandom(16 * _ID_BATCH_SIZE).hex()
+            _ids.extend(_uuid(digits[offset : offset + 32]) for offset in range(0, len(digits), 32))
 
 
 def _uuid(digits: str) -> str:
@@ -150,7 +150,7 @@ def _uuid(digits: str) -> str:
     return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
 
 
-_IDS_AT_ONCE = 64
+_ID_BATCH_SIZE = 64
 _ids: list[str] = []
 os.register_at_fork(after_in_child=_ids.clear)
 
@@ -158,19 +158,19 @@ os.register_at_fork(after_in_child=_ids.clear)
 _NO_TRACE = Trace()
 
 
-def parse_trace(*places: Mapping[str, str]) -> Trace:
-    """Return the trace context of the first place that has a well-formed traceparent, else an empty Trace."""
-    for place in places:
-        text = place.get("traceparent")
+def parse_trace(*carriers: Mapping[str, str]) -> Trace:
+    """Return the trace context of the first carrier with a valid traceparent, or an empty Trace."""
+    for carrier in carriers:
+        text = carrier.get("traceparent")
         match = _TRACEPARENT.fullmatch(text) if text else None
         if match and text and match[1].strip("0") and match[2].strip("0") and not text.startswith("ff"):
-            state = place.get("tracestate", "")
+            state = carrier.get("tracestate", "")
             return Trace(text, match[1], match[2], match[3], state if _TRACESTATE.fullmatch(state) else "")
     return _NO_TRACE
 
 
 def correlation_id(*candidates: str | None) -> str:
-    """Return the first candidate that is fit for a header and a log line, else a new id."""
+    """Return the first candidate that is safe for a header and a log line, or else a new ID."""
     for text in candidates:
         if text and _CORRELATION.fullmatch(text):
             return text

@@ -1,12 +1,12 @@
-"""Calls that ran when a process of this instance was killed: the next process keeps them apart from others.
+"""Isolates events that were running when a previous process of this instance crashed.
 
-An event can end the process that handles it: it needs too much memory, or its code calls `os._exit`. All
-other calls end with it. The Broker delivers them again at the same moments, so that they would meet that
-event at every try, and become dead letters with it.
+An event can kill its process, for example by exhausting memory or calling `os._exit`. All concurrent
+invocations die with it. The Broker redelivers them at the same times, so they would meet that event in every
+attempt and be dead-lettered with it.
 
-While a handler runs, a slot of a file therefore holds a digest of its event. The file is in the temporary
-folder, which outlives the container. Digests that a new process finds there are those of suspects. Each death
-that an event ran in puts it further behind: those that only came along are answered first.
+While a handler runs, a slot in a file therefore contains a digest of its event. The file is in the temporary
+folder, which outlives the container. A new process treats the digests that it finds there as suspects. Each
+crash lowers a suspect's priority, so innocent events are processed first.
 """
 
 import contextlib
@@ -21,46 +21,46 @@ from .events import Envelope
 
 FILE = ".knative-lambda-calls"
 SLOTS = 512
-"""The number of slots, of 4 bytes each; further calls have none."""
+"""The number of 4-byte slots. Further concurrent invocations are not tracked."""
 SUSPECT_SECONDS = 600
-"""How long an event is a suspect in a process, unless its handler ends."""
-PAUSE_SECONDS = 0.3
-"""How long a suspect waits, for each death, so that others that arrive with it go first."""
-OTHERS_SECONDS = 5.0
-"""How long a suspect waits for calls that run."""
-SENDING_SECONDS = 0.1
-"""How long it then waits for their answers to be sent."""
+"""How long an event stays a suspect, unless its handler completes."""
+DELAY_PER_CRASH_SECONDS = 0.3
+"""A suspect's delay per crash, so that events that arrive with it run first."""
+DRAIN_SECONDS = 5.0
+"""How long a suspect waits for running invocations to finish."""
+FLUSH_SECONDS = 0.1
+"""How long it then waits for their responses to be sent."""
 
 
 class Suspects:
-    """The events that may end the process, and the slots of the calls that run."""
+    """Tracks the events that may crash the process, and the slots of running invocations."""
 
     def __init__(self) -> None:
-        self.found: dict[int, list[int]] = {}
-        """The slots that suspects were found in, one for each death, by digest."""
-        self._slots = _open()
+        self.slots_by_digest: dict[int, list[int]] = {}
+        """The slots in which each suspect was found, one per crash."""
+        self._slots = _map_slots()
         self._free = []
         for slot, digest in enumerate(self._slots.tolist()):
             if digest:
-                self.found.setdefault(digest, []).append(slot)
+                self.slots_by_digest.setdefault(digest, []).append(slot)
             else:
                 self._free.append(slot)
-        self._until = time.monotonic() + SUSPECT_SECONDS
+        self._expires_at = time.monotonic() + SUSPECT_SECONDS
         self._changed = threading.Condition()
         self._running = 0
-        self._held = 0
-        """Calls of others that wait."""
+        self._waiting = 0
+        """Number of waiting invocations that are not suspects."""
         self._queue: list[int] = []
-        """The deaths of each suspect that waits."""
-        self._apart = False
-        """A suspect runs, or is the next to run."""
+        """The crash count of each waiting suspect."""
+        self._is_isolating = False
+        """A suspect is running, or runs next."""
 
-    def deaths(self, event: Envelope) -> int:
-        """Return how many processes ended while the event was handled."""
-        return len(self.found.get(_digest(event), ()))
+    def crash_count(self, event: Envelope) -> int:
+        """Return how many processes crashed while handling the event."""
+        return len(self.slots_by_digest.get(_digest(event), ()))
 
     def begin(self, event: Envelope) -> int:
-        """Note that a handler runs; return its slot, -1 if there is none."""
+        """Record that a handler is running. Return its slot, or -1 if none is free."""
         try:
             slot = self._free.pop()
         except IndexError:
@@ -69,74 +69,75 @@ class Suspects:
         return slot
 
     def clear(self, slot: int) -> None:
-        """Note that a call would not be the reason if the process ended now."""
+        """Record that an invocation could no longer be the cause of a crash."""
         if slot >= 0:
             self._slots[slot] = 0
 
     def end(self, slot: int) -> None:
-        """Free the slot of a call that has ended."""
+        """Free the slot of an invocation that has ended."""
         if slot >= 0:
             self._slots[slot] = 0
             self._free.append(slot)
 
     @contextlib.contextmanager
-    def turn(self, event: Envelope, seconds: float) -> Iterator[None]:
-        """Let a suspect's call run alone, and others while none does; wait so many seconds for that."""
-        if time.monotonic() > self._until:
-            for each in list(self.found):
-                self._acquit(each)
-        digest, deaths = _digest(event), self.deaths(event)
-        time.sleep(min(deaths * PAUSE_SECONDS, seconds))
+    def isolate(self, event: Envelope, seconds: float) -> Iterator[None]:
+        """Run a suspect alone, and other events only while no suspect runs. Waits up to `seconds`."""
+        if time.monotonic() > self._expires_at:
+            for suspect in list(self.slots_by_digest):
+                self._clear_suspect(suspect)
+        digest, crashes = _digest(event), self.crash_count(event)
+        time.sleep(min(crashes * DELAY_PER_CRASH_SECONDS, seconds))
         with self._changed:
-            if deaths:
-                self._wait_alone(deaths, seconds)
+            if crashes:
+                self._wait_for_isolation(crashes, seconds)
             else:
-                self._held += 1
-                self._changed.wait_for(lambda: not self._apart, seconds)
-                self._held -= 1
+                self._waiting += 1
+                self._changed.wait_for(lambda: not self._is_isolating, seconds)
+                self._waiting -= 1
             self._running += 1
-        if deaths:
-            time.sleep(SENDING_SECONDS)
+        if crashes:
+            time.sleep(FLUSH_SECONDS)
         try:
             yield
         finally:
             with self._changed:
                 self._running -= 1
-                if deaths:
-                    self._apart = False
-                    self._acquit(digest)
+                if crashes:
+                    self._is_isolating = False
+                    self._clear_suspect(digest)
                 self._changed.notify_all()
 
-    def _wait_alone(self, deaths: int, seconds: float) -> None:
-        self._queue.append(deaths)
+    def _wait_for_isolation(self, crashes: int, seconds: float) -> None:
+        self._queue.append(crashes)
         self._changed.wait_for(
-            lambda: not self._apart and not self._held and deaths == min(self._queue), seconds
+            lambda: not self._is_isolating and not self._waiting and crashes == min(self._queue), seconds
         )
-        self._queue.remove(deaths)
-        self._apart = True
-        self._changed.wait_for(lambda: not self._running, OTHERS_SECONDS)
+        self._queue.remove(crashes)
+        self._is_isolating = True
+        self._changed.wait_for(lambda: not self._running, DRAIN_SECONDS)
 
-    def _acquit(self, digest: int) -> None:
-        for slot in self.found.pop(digest, ()):
+    def _clear_suspect(self, digest: int) -> None:
+        for slot in self.slots_by_digest.pop(digest, ()):
             self.end(slot)
 
 
 def _digest(event: Envelope) -> int:
     try:
         return crc32((event.source + event.id).encode())
-    except UnicodeEncodeError:  # half of a character, which JSON can hold
+    except UnicodeEncodeError:  # A lone surrogate, which JSON allows.
         return 0
 
 
-def _open() -> memoryview:
-    """Return the slots of the file; none where it cannot be written, or another process has it."""
+def _map_slots() -> memoryview:
+    """Return the file's slots; empty if it is not writable or another process has locked it."""
     path = os.path.join(os.environ.get("TMPDIR") or "/tmp", FILE)  # noqa: S108 - where Python has it, too
     try:
         file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
             os.lockf(file, os.F_TLOCK, 0)
             if os.fstat(file).st_size != SLOTS * 4:
-                os.pwrite(file, bytes(SLOTS * 4), 0)  # a mapped page without a place on the disk would kill
+                # Writing to a mapped page without disk space would kill the process.
+                os.pwrite(file, bytes(SLOTS * 4), 0)
             return memoryview(mmap.mmap(file, SLOTS * 4)).cast("I")
         except OSError:
             os.close(file)

@@ -1,7 +1,7 @@
-"""Events that a function refuses for good, in its answers, where the Broker would lose them. Pure.
+"""Embeds permanently rejected events in their responses, so that they are not lost. Pure.
 
-eventing-rabbitmq's dispatcher takes such an answer for a delivery that went well, and hands it to the Broker.
-From there it comes to the sink of dead letters, which keeps the event.
+eventing-rabbitmq's dispatcher treats such a response as a successful delivery, and forwards it to the Broker.
+A Trigger then delivers it to the dead-letter sink, which stores the event.
 """
 
 import base64
@@ -13,14 +13,14 @@ from .http11 import Request, Response
 HEADER = "ce-deadletter: true"
 """The attribute by which the Trigger of the dead letter sink selects such replies."""
 MAX_EVENT_BYTES = 3 * 512 * 1024
-"""Longest event that an answer holds: 2 MiB as base64, which is what the automation service takes."""
+"""Maximum size of an embedded event. It is 2 MiB in base64, which is the control plane's limit."""
 
 
-def with_event(response: Response, request: Request) -> Response:
-    """Return an answer that holds the event if it refuses it for good, any other as it is.
+def attach_rejected_event(response: Response, request: Request) -> Response:
+    """Embed the event in a response that rejects it permanently. Others are returned unchanged.
 
-    What is answered with 500 or more is delivered again, and in the end dead-lettered. Who calls directly
-    sees the answer.
+    Events with a 5xx response are retried and finally dead-lettered by the Broker. A direct caller sees the
+    response itself.
     """
     headers, body = request.headers, request.body
     is_delivered = headers.get("ce-type", DIRECT_TYPE) != DIRECT_TYPE
@@ -30,6 +30,6 @@ def with_event(response: Response, request: Request) -> Response:
     if "content-type" in headers:
         event["datacontenttype"] = headers["content-type"]
     event["data_base64"] = base64.b64encode(body).decode()
-    letter = json.dumps({"status": response.status, "event": event}).encode()
-    answer = response.body.removesuffix(b"}") + b',"deadLetter":' + letter + b"}"
-    return Response(response.status, (*response.headers, HEADER), answer)
+    dead_letter = json.dumps({"status": response.status, "event": event}).encode()
+    content = response.body.removesuffix(b"}") + b',"deadLetter":' + dead_letter + b"}"
+    return Response(response.status, (*response.headers, HEADER), content)

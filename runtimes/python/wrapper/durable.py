@@ -1,6 +1,6 @@
-"""Durable functions: events for them go back to the platform, which begins a run of each. Pure.
+"""Forwards the events of durable functions to the control plane, which starts a run for each.
 
-The platform calls the handler itself, again and again, with what its run has done so far.
+The control plane then invokes the handler repeatedly with the run's history.
 """
 
 import base64
@@ -12,16 +12,18 @@ from .events import DIRECT_TYPE, INVOKE_PREFIX
 from .http11 import Response
 from .replies import quote
 
-REFUSAL = "a durable function cannot be called directly; use `kn-lambda invoke` or send an event"
+DIRECT_INVOCATION_ERROR = (
+    "a durable function cannot be called directly; use `kn-lambda invoke` or send an event"
+)
 
 
-def passed_on(context: Context, data: Any) -> Response | None:
-    """Return the answer by which the Broker hands an event to the platform; None for a direct call."""
+def forward_to_control_plane(context: Context, data: Any) -> Response | None:
+    """Return the response that routes an event to the control plane; None for a direct invocation."""
     event = context.event
     if event.type == DIRECT_TYPE:
         return None
     is_bytes = isinstance(data, bytes)
-    call = {
+    invocation = {
         "functionName": context.parser_id,
         "namespace": context.third_party_id,
         "correlationId": context.correlation_id,
@@ -39,5 +41,5 @@ def passed_on(context: Context, data: Any) -> Response | None:
         "tracestate": context.trace.tracestate,
         "time": event.time or "",
     }
-    told = (f"ce-{name}: {quote(value)}" for name, value in headers.items() if value)
-    return Response(200, ("Content-Type: application/json", *told), json.dumps(call).encode())
+    header_lines = (f"ce-{name}: {quote(value)}" for name, value in headers.items() if value)
+    return Response(200, ("Content-Type: application/json", *header_lines), json.dumps(invocation).encode())

@@ -1,11 +1,12 @@
-"""Tells the platform's calls from events whose data only looks like one, and the platform how long ones go.
+"""Verifies that durable invocations come from the control plane, and reports on long ones.
 
-An event's data belongs to whoever sent it, and may hold the history of a run that never was. What the
-platform says names a run's token, which nobody else can make. Only the service can tell whether it is one, so
-it is asked each time.
+An event's data is controlled by its sender, and could contain a forged run history. A real invocation
+contains the run's token, which cannot be forged. Only the control plane can verify a token, so it is asked
+every time.
 
-The replica of the service that makes a call may end before it. So of a call that takes long any replica is
-told that it goes on, and later its answer: else another replica would make the call again beside this one.
+The replica that starts an invocation may stop before it ends. A long invocation therefore reports to any
+replica that it is still running, and later sends its output. Otherwise another replica would start a
+duplicate.
 """
 
 import http.client
@@ -19,50 +20,53 @@ from typing import Any
 from urllib.parse import quote
 
 TIMEOUT_SECONDS = 5.0
-LONG_SECONDS = 5.0
-"""From when on a call takes long. Other replicas make it again 15 seconds after the last sign of its own."""
-ANSWER_SECONDS = 60.0
-"""How long the service may be away at the end of a long call."""
-PAUSE_SECONDS = 0.5
-_NOT_ITS_OWN = (400, 404)
-"""Statuses for a token that is none, and for a run that there is not."""
-_LONGEST_PATH = 4096
-"""What the platform says is shorter."""
-_BEHIND_ALL = 10**9
-"""A position behind all operations of a run, so that the answer has none of them."""
+LONG_INVOCATION_SECONDS = 5.0
+"""An invocation is long after this time.
+
+Other replicas repeat it 15 seconds after its own replica's last heartbeat.
+"""
+OUTPUT_RETRY_SECONDS = 60.0
+"""How long the output of a long invocation is retried while the control plane is unavailable."""
+RETRY_DELAY_SECONDS = 0.5
+_INVALID_TOKEN_STATUSES = (400, 404)
+"""Statuses for an invalid token and for an unknown run."""
+_MAX_PATH_LENGTH = 4096
+"""The path of a real invocation is shorter."""
+_END_MARKER = 10**9
+"""A position after all operations of a run, so that the response contains none."""
 _http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-class Platform:
-    """The service at an address, which keeps the runs of one function."""
+class InvocationVerifier:
+    """Verifies one function's durable invocations with the control plane."""
 
     def __init__(self, url: str, function_name: str) -> None:
         self._url = url.rstrip("/")
         self._function = f":function:{function_name}:"
 
-    def calls(self, data: Any) -> bool:
-        """Return whether the platform calls the handler with this. Raises OSError if it does not say."""
+    def is_genuine(self, data: Any) -> bool:
+        """Return whether the control plane sent this data. Raises OSError if it is unavailable."""
         if not isinstance(data, dict):
             return False
         run, token = data.get("DurableExecutionArn"), data.get("CheckpointToken")
         if not (self._url and isinstance(run, str) and isinstance(token, str) and self._function in run):
             return False
-        run, token = (quote(each, safe="", errors="replace") for each in (run, token))
-        path = f"/2025-12-01/durable-executions/{run}/state?CheckpointToken={token}&Marker={_BEHIND_ALL}"
-        if len(path) > _LONGEST_PATH:
+        run, token = (quote(value, safe="", errors="replace") for value in (run, token))
+        path = f"/2025-12-01/durable-executions/{run}/state?CheckpointToken={token}&Marker={_END_MARKER}"
+        if len(path) > _MAX_PATH_LENGTH:
             return False
         try:
-            with _http.open(self._url + path, timeout=TIMEOUT_SECONDS) as answer:
-                return bool(answer.status == 200)
-        except urllib.error.HTTPError as error:  # an OSError, too
+            with _http.open(self._url + path, timeout=TIMEOUT_SECONDS) as response:
+                return bool(response.status == 200)
+        except urllib.error.HTTPError as error:  # HTTPError is also an OSError.
             error.close()
-            if error.code in _NOT_ITS_OWN:
+            if error.code in _INVALID_TOKEN_STATUSES:
                 return False
             raise
 
 
-class LongCall:
-    """A call for a run, of which the service at an address hears if it takes long."""
+class InvocationReporter:
+    """Reports a durable invocation to the control plane if it runs for a long time."""
 
     def __init__(self, url: str, data: Any) -> None:
         run = quote(data["DurableExecutionArn"], safe="")
@@ -70,42 +74,43 @@ class LongCall:
         self._token = data["CheckpointToken"]
         self._ended = threading.Event()
         self._output: Any = None
-        # It may hold up the end of the process a little, so that the last answer is heard.
-        threading.Thread(target=self._tell, name="long call", daemon=False).start()
+        # Not a daemon: it may delay the process's exit briefly, so that the last output is delivered.
+        threading.Thread(target=self._report, name="long call", daemon=False).start()
 
     def end(self, output: Any = None) -> None:
-        """Note how the call has ended; without an output the service only hears of it from its caller."""
+        """Record the invocation's end. Without an output, only the HTTP response reports it."""
         self._output = output
         self._ended.set()
 
-    def _tell(self) -> None:
-        if self._ended.wait(LONG_SECONDS) or not self._told({}, self._ended.is_set):
+    def _report(self) -> None:
+        if self._ended.wait(LONG_INVOCATION_SECONDS) or not self._post({}, self._ended.is_set):
             return
         self._ended.wait()
         if self._output is not None:
-            latest = time.monotonic() + ANSWER_SECONDS
-            self._told({"Output": self._output}, lambda: time.monotonic() > latest)
+            deadline = time.monotonic() + OUTPUT_RETRY_SECONDS
+            self._post({"Output": self._output}, lambda: time.monotonic() > deadline)
 
-    def _told(self, what: dict[str, Any], is_late: Callable[[], bool]) -> bool:
-        """Return whether the service has heard it, which may be away for some time."""
-        body = json.dumps({"CheckpointToken": self._token, **what}, default=str).encode()
-        while not is_late():
+    def _post(self, fields: dict[str, Any], is_expired: Callable[[], bool]) -> bool:
+        """Send a report, retrying while the control plane is unavailable. Return whether it arrived."""
+        body = json.dumps({"CheckpointToken": self._token, **fields}, default=str).encode()
+        while not is_expired():
             try:
                 _http.open(self._url, body, TIMEOUT_SECONDS).close()
                 return True
             except urllib.error.HTTPError as error:
                 error.close()
-                if error.code < 500 and error.code != 429:  # the call counts no more, or nobody wants to know
+                # The invocation is obsolete, or reports are not supported.
+                if error.code < 500 and error.code != 429:
                     return False
             except (OSError, http.client.HTTPException):
                 pass
-            time.sleep(PAUSE_SECONDS)
+            time.sleep(RETRY_DELAY_SECONDS)
         return False
 
 
-class Replays:
-    """In the service's place on a developer's machine, where a function starts for replays alone."""
+class LocalReplayVerifier:
+    """Replaces InvocationVerifier on a developer's machine, where only replays are allowed."""
 
-    def calls(self, data: Any) -> bool:
-        """Return whether the handler is asked for replays, which have no effects."""
+    def is_genuine(self, data: Any) -> bool:
+        """Return whether the data requests replays, which have no side effects."""
         return isinstance(data, dict) and "DurableExecutionChecks" in data

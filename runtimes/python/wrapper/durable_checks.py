@@ -1,7 +1,7 @@
-"""Replays of durable runs without effects: they tell what this code makes of runs that other code began.
+"""Replays durable runs without side effects, to check whether this code can continue them.
 
-The handler is called as for a run, with a plugin of AWS's SDK that ends the call where something new would
-begin. What the SDK records meanwhile is dropped. Code outside of steps runs, as in every call.
+The handler is invoked as for a run, with an AWS SDK plugin that stops it before any new operation. The SDK's
+checkpoints are discarded. Code outside of steps runs, as in every invocation.
 """
 
 import functools
@@ -15,85 +15,94 @@ from types import SimpleNamespace
 from typing import Any
 
 from .context import Context
-from .durable_calls import LongCall
+from .durable_calls import InvocationReporter
 from .handlers import Handler
 
 CHECKS = "DurableExecutionChecks"
-"""Key of a call's data by which the platform asks what the handler would make of runs."""
+"""Key in an invocation's data with which the control plane requests replays."""
 _THREADS = 8
-"""Replays at one time: each waits a tenth of a second for the SDK's own threads."""
-_OWN = "the handler itself must be decorated with durable_execution"
-_OTHER_SDK = "this SDK version cannot replay without running steps; use aws-durable-execution-sdk-python 3"
+"""Number of concurrent replays. Each waits 100 ms for the SDK's own threads."""
+_NOT_DECORATED_ERROR = "the handler itself must be decorated with durable_execution"
+_UNSUPPORTED_SDK_ERROR = (
+    "this SDK version cannot replay without running steps; use aws-durable-execution-sdk-python 3"
+)
 _replays: ContextVar[bool] = ContextVar("replays", default=False)
 
 
 class DurableHandler(Handler):
-    """A handler that can also be asked what it would do, and whose long calls outlast their callers."""
+    """A durable handler that supports replay checks, and reports on its long invocations."""
 
     def __call__(self, data: Any, context: Context) -> Any:
-        """Call the function, or return how each call would end; `unfit` says why that cannot be told."""
+        """Invoke the function, or return the replay results. `unfit` says why replays are impossible."""
         if CHECKS not in data:
             return self._run(data, context)
-        made = _made_by_sdk(self.function)
-        if made is None:
-            return {"unfit": _OWN}
-        _silence()
-        if not _holds(made):
-            return {"unfit": _OTHER_SDK}
+        decorated = _find_sdk_wrapper(self.function)
+        if decorated is None:
+            return {"unfit": _NOT_DECORATED_ERROR}
+        _silence_replay_logs()
+        if not _plugin_blocks_steps(decorated):
+            return {"unfit": _UNSUPPORTED_SDK_ERROR}
         with ThreadPoolExecutor(_THREADS, thread_name_prefix="replay") as threads:
-            replay = functools.partial(_replay, made, made.__wrapped__, context)
+            replay = functools.partial(_replay, decorated, decorated.__wrapped__, context)
             return {"replays": list(threads.map(replay, data[CHECKS]))}
 
     def _run(self, data: Any, context: Context) -> Any:
-        call, output = LongCall(os.environ["AWS_ENDPOINT_URL_LAMBDA"], data), None
+        reporter, output = InvocationReporter(os.environ["AWS_ENDPOINT_URL_LAMBDA"], data), None
         try:
             output = super().__call__(data, context)
         finally:
-            call.end(output if isinstance(output, dict) else None)
+            reporter.end(output if isinstance(output, dict) else None)
         return output
 
 
-def _made_by_sdk(function: Any) -> Any:
-    """Return what the SDK's decorator has made, be it below others; None: nothing."""
+def _find_sdk_wrapper(function: Any) -> Any:
+    """Return the SDK decorator's wrapper, even below other decorators; None if there is none."""
     while function is not None:
-        known = getattr(function, "__globals__", {})
-        if getattr(known.get("durable_execution"), "__globals__", None) is known:
+        namespace = getattr(function, "__globals__", {})
+        if getattr(namespace.get("durable_execution"), "__globals__", None) is namespace:
             return function
         function = getattr(function, "__wrapped__", None)
     return None
 
 
 @functools.cache
-def _silence() -> None:
-    """Leave out what replays log: it would be taken for the run's."""
-    own = logging.getLogger("wrapper").parent  # stays when the parser configures `logging`
-    for handler in {*logging.root.handlers, *(own.handlers if own else ())}:
+def _silence_replay_logs() -> None:
+    """Suppress the logs of replays, which would be mistaken for the run's."""
+    # This logger is unaffected when the function configures `logging`.
+    wrapper_root = logging.getLogger("wrapper").parent
+    for handler in {*logging.root.handlers, *(wrapper_root.handlers if wrapper_root else ())}:
         handler.addFilter(lambda _: not _replays.get())
 
 
 @functools.cache
-def _holds(made: Any) -> bool:
-    """Return whether the plugin holds up a step, tried on one of our own: that is up to the SDK's version."""
+def _plugin_blocks_steps(decorated: Any) -> bool:
+    """Return whether the plugin stops a probe step, which depends on the SDK version."""
     ran = list[bool]()
 
     def handler(_event: Any, context: Any) -> None:
         context.step(lambda _: ran.append(True), name="probe")
 
-    call = {
+    invocation = {
         "DurableExecutionArn": "arn:aws:lambda:x:0:function:probe:1/durable-execution/probe/probe",
         "CheckpointToken": "probe",
         "InitialExecutionState": {"Operations": [{"Id": "probe", "Type": "EXECUTION", "Status": "STARTED"}]},
     }
     context = SimpleNamespace(aws_request_id="probe", tenant_id=None)
-    return hasattr(made, "__wrapped__") and bool(_replay(made, handler, context, call)["next"]) and not ran
+    return (
+        hasattr(decorated, "__wrapped__")
+        and bool(_replay(decorated, handler, context, invocation)["next"])
+        and not ran
+    )
 
 
-def _replay(made: Any, function: Any, context: Any, call: Mapping[str, Any]) -> dict[str, Any]:
-    """Call a function as the SDK does, up to where something new would begin."""
-    sdk, token = made.__globals__, _replays.set(True)
-    guard = _guard(sdk["__name__"].rpartition(".")[0])
+def _replay(decorated: Any, function: Any, context: Any, invocation: Mapping[str, Any]) -> dict[str, Any]:
+    """Invoke a function through the SDK, up to its first new operation."""
+    sdk, token = decorated.__globals__, _replays.set(True)
+    guard = _create_guard_plugin(sdk["__name__"].rpartition(".")[0])
     try:
-        output = sdk["durable_execution"](function, boto3_client=_Nobody(), plugins=[guard])(call, context)
+        output = sdk["durable_execution"](function, boto3_client=_NullClient(), plugins=[guard])(
+            invocation, context
+        )
     except Exception as error:
         problem = {"ErrorType": type(error).__name__, "ErrorMessage": str(error)}
         output = {"Status": "FAILED", "Error": problem}
@@ -102,12 +111,12 @@ def _replay(made: Any, function: Any, context: Any, call: Mapping[str, Any]) -> 
     return {"status": output["Status"], "error": output.get("Error"), "next": guard.next}
 
 
-def _guard(sdk: str) -> Any:
-    """Return a plugin for one replay: it knows afterwards what would be next."""
+def _create_guard_plugin(sdk: str) -> Any:
+    """Return a plugin for one replay, which records the next operation."""
     plugin, exceptions = import_module(f"{sdk}.plugin"), import_module(f"{sdk}.exceptions")
 
     class Halt(exceptions.SuspendExecution, SystemExit):  # type: ignore[misc, name-defined]
-        """To the SDK the beginning of a wait, and of a kind that it lets plugins raise."""
+        """The SDK treats this as the start of a wait, and lets plugins raise it."""
 
     class Guard(plugin.DurableInstrumentationPlugin):  # type: ignore[misc, name-defined]
         def __init__(self) -> None:
@@ -131,8 +140,8 @@ def _guard(sdk: str) -> Any:
     return Guard()
 
 
-class _Nobody:
-    """Stands in for boto3's client: it takes what the SDK records, and forgets it."""
+class _NullClient:
+    """Replaces the boto3 client, and discards the SDK's checkpoints."""
 
     def checkpoint_durable_execution(self, **request: Any) -> dict[str, Any]:
         return {"CheckpointToken": request["CheckpointToken"], "NewExecutionState": {"Operations": []}}

@@ -1,11 +1,12 @@
-"""Requests to events: CloudEvents 1.0 over HTTP, binary and structured mode, and plain JSON. Pure.
+"""Decodes requests: CloudEvents 1.0 in binary and structured mode, and plain JSON. Pure.
 
-A request with none of the `ce-` headers is a direct call: its body is the data, or has it as `payload` and
-nothing else; its type is `io.knative.lambda.invoke.sync`. The `io.knative.lambda.invoke.*` events wrap their
-data in `payload`; it is taken out, their `invocationId`, `correlationId` and `metadata` (`deadlineAt`,
-`traceId`, `spanId`) are honoured. `functionName` and `namespace` are not compared with the function's own:
-Triggers have chosen already. One that comes by the Broker is a `parser.start` whose extension `invocation`
-says what it was.
+A request without `ce-` headers is a direct invocation of type `io.knative.lambda.invoke.sync`. Its body is
+the data, or an object whose only key is `payload`.
+
+`io.knative.lambda.invoke.*` events wrap their data in `payload`, which is unwrapped. Their `invocationId`,
+`correlationId` and `metadata` (`deadlineAt`, `traceId`, `spanId`) are honoured. `functionName` and
+`namespace` are not checked, because Triggers have already routed the event. Through the Broker, such an event
+arrives as a `parser.start` whose `invocation` extension has the original attributes.
 """
 
 import base64
@@ -23,14 +24,14 @@ INVOKE_PREFIX = "io.knative.lambda.invoke."
 START_TYPE = "network.notifi.lambda.parser.start"
 
 _REQUIRED = ("specversion", "id", "source", "type")
-ENVELOPE = frozenset((*_REQUIRED, "subject", "time", "data", "datacontenttype", "dataschema"))
+CORE_ATTRIBUTES = frozenset((*_REQUIRED, "subject", "time", "data", "datacontenttype", "dataschema"))
 """Names of an event's own attributes, and of its data."""
 _ATTRIBUTE_NAME = re.compile(r"[a-z0-9]{1,64}")
 _RFC_3339 = re.compile(
     r"\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)", re.ASCII | re.IGNORECASE
 )
 _PLAIN = re.compile(r"[ !#$&-~]*")
-"""Attributes that headers hold as they are."""
+"""Matches attribute values that need no encoding in a header."""
 _PERCENT = re.compile(r"%([0-9A-Fa-f]{2})")
 _QUOTED = re.compile(r'"((?:[^"\\]|\\.)*)"')
 _ESCAPED = re.compile(r"\\(.)")
@@ -40,19 +41,19 @@ _JSON_TYPE = re.compile(r"[\w.!#$&^+-]+/(?:[\w.!#$&^-]+\+)?json", re.ASCII)
 
 
 class InvalidEvent(Exception):
-    """The request holds no event; the text lists every problem. The sender's fault, never worth a retry."""
+    """The request is not a valid event. The text lists every problem. It is never retried."""
 
     status = 400
 
 
 class UnknownEncoding(InvalidEvent):
-    """The body is packed by what is not read here."""
+    """The body's content encoding is not supported."""
 
     status = 415
 
 
 class Envelope(NamedTuple):
-    """An event's context attributes, all of them as text, and what an invocation event adds."""
+    """An event's context attributes, as strings."""
 
     id: str
     source: str
@@ -65,23 +66,23 @@ class Envelope(NamedTuple):
     extensions: Mapping[str, str] = MappingProxyType({})
 
 
-class Call(NamedTuple):
-    """A decoded request: the event, and the ids that an invocation event asked for."""
+class Invocation(NamedTuple):
+    """A decoded request: the event, and the IDs that an invocation event specified."""
 
     envelope: Envelope
     data: Any
-    """Any JSON value, a text or bytes; None when the event has none."""
+    """Any JSON value, a string or bytes; None if the event has no data."""
     invocation_id: str | None = None
     correlation_id: str | None = None
     metadata: Mapping[str, Any] | None = None
-    """What an invocation event tells about itself: retryCount and whatever else its sender put there."""
+    """An invocation event's metadata: retryCount and any other fields of its sender."""
     deadline_at: float | None = None
-    """When the caller no longer wants the answer, in seconds since 1970."""
+    """The caller's deadline, as a Unix timestamp."""
     trace: Mapping[str, str] = MappingProxyType({})
-    """A traceparent, made of the metadata's traceId and spanId."""
+    """A traceparent, built from the metadata's traceId and spanId."""
 
 
-def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Call:
+def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Invocation:
     """Decode a request whose header names are lower case; `new_id` makes an id for an event that has none.
 
     Raises InvalidEvent.
@@ -92,77 +93,82 @@ def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]
     if not media_type and "ce-specversion" in headers:
         media_type = "application/json"  # eventing-rabbitmq drops a content type that is an AMQP property
     if "content-encoding" in headers and _is_text(media_type):
-        body = _unpacked(body, headers["content-encoding"])
+        body = _decompress(body, headers["content-encoding"])
     if media_type == "application/cloudevents+json":
-        envelope, data = _structured(body)
+        envelope, data = _decode_structured(body)
     elif media_type.startswith("application/cloudevents"):
         raise InvalidEvent(
             f"content type {media_type!r}: batches are not supported; send one event per request as "
             "application/cloudevents+json"
         )
     else:
-        envelope, data = _binary_or_plain(headers, media_type, body, new_id)
+        envelope, data = _decode_binary_or_plain(headers, media_type, body, new_id)
     if envelope.type.startswith(INVOKE_PREFIX) and isinstance(data, dict) and "payload" in data:
         if envelope.source == DIRECT_SOURCE and len(data) > 1:
-            return Call(envelope, data)
+            return Invocation(envelope, data)
         if data.get("isBase64Encoded") is True:
-            data["payload"] = _base64(
+            data["payload"] = _decode_base64(
                 data["payload"], "isBase64Encoded is true, but the payload is not valid base64"
             )
-        return _unwrapped(envelope, data)
+        return _unwrap_payload(envelope, data)
     if envelope.type == START_TYPE and "invocation" in envelope.extensions:
-        return _restored(envelope, data)
-    return Call(envelope, data)
+        return _restore_invocation(envelope, data)
+    return Invocation(envelope, data)
 
 
 def is_form(headers: Mapping[str, str], body: bytes) -> bool:
-    """Return whether a request holds a form, and is no event."""
+    """Return whether a request is a form submission and not an event."""
     if "ce-specversion" in headers or not body:
         return False
     return _FORM_TYPE.match(headers.get("content-type", "")) is not None
 
 
-def described(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Envelope:
-    """Return what a request that is refused says of its event, as far as that can be read, for the log."""
-    found = {name[3:]: unquote(value) for name, value in headers.items() if name.startswith("ce-")}
+def envelope_for_logging(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Envelope:
+    """Return the readable attributes of a rejected request's event, for the log."""
+    attributes = {name[3:]: unquote(value) for name, value in headers.items() if name.startswith("ce-")}
     if headers.get("content-type", "").lower().startswith("application/cloudevents+json"):
         with contextlib.suppress(InvalidEvent):
-            document = _json(body)
-            given = document.items() if isinstance(document, dict) else ()
-            found = {name: value for name, value in given if isinstance(value, str)}
+            document = _parse_json(body)
+            items = document.items() if isinstance(document, dict) else ()
+            attributes = {name: value for name, value in items if isinstance(value, str)}
     return Envelope(
-        found.get("id") or new_id(), found.get("source", ""), found.get("type", ""), extensions=found
+        attributes.get("id") or new_id(),
+        attributes.get("source", ""),
+        attributes.get("type", ""),
+        extensions=attributes,
     )
 
 
-def _restored(envelope: Envelope, payload: Any) -> Call:
-    """Return the call that an event stands for which had to take its function's address to get here."""
-    said = _json(envelope.extensions["invocation"].encode(errors="backslashreplace"))
-    if not isinstance(said, dict):
+def _restore_invocation(envelope: Envelope, payload: Any) -> Invocation:
+    """Restore the original invocation from a `parser.start` that was used to route it."""
+    original = _parse_json(envelope.extensions["invocation"].encode(errors="backslashreplace"))
+    if not isinstance(original, dict):
         raise InvalidEvent("the invocation attribute must be a JSON object")
-    own = {name: said[name] for name in ("id", "source", "type") if isinstance(said.get(name), str)}
-    if "subject" in said:  # of an event that the function asked for; null: it had none
-        own["subject"] = said["subject"] if isinstance(said["subject"], str) else None
-    return _unwrapped(envelope._replace(**own), {**said, "payload": payload})
+    attributes = {
+        name: original[name] for name in ("id", "source", "type") if isinstance(original.get(name), str)
+    }
+    if "subject" in original:  # Set for a subscribed event; null if it had no subject.
+        attributes["subject"] = original["subject"] if isinstance(original["subject"], str) else None
+    return _unwrap_payload(envelope._replace(**attributes), {**original, "payload": payload})
 
 
-def _unwrapped(envelope: Envelope, data: Mapping[str, Any]) -> Call:
+def _unwrap_payload(envelope: Envelope, data: Mapping[str, Any]) -> Invocation:
     ids = (data.get("invocationId"), data.get("correlationId"))
     invocation_id, correlation_id = (value if isinstance(value, str) and value else None for value in ids)
     metadata = data.get("metadata")
     if metadata is None:
-        return Call(envelope, data["payload"], invocation_id, correlation_id)
+        return Invocation(envelope, data["payload"], invocation_id, correlation_id)
     if not isinstance(metadata, dict):
         raise InvalidEvent("metadata must be a JSON object")
     trace = {"traceparent": f"00-{metadata.get('traceId')}-{metadata.get('spanId')}-01"}
     deadline = metadata.get("deadlineAt")
-    deadline_at = None if deadline is None else _time(deadline)
-    return Call(envelope, data["payload"], invocation_id, correlation_id, metadata, deadline_at, trace)
+    deadline_at = None if deadline is None else _parse_deadline(deadline)
+    return Invocation(envelope, data["payload"], invocation_id, correlation_id, metadata, deadline_at, trace)
 
 
-def _time(text: Any) -> float:
-    """Return a time of RFC 3339 in seconds since 1970."""
-    import datetime  # worth 2 ms of a cold start, and few events have a deadline
+def _parse_deadline(text: Any) -> float:
+    """Convert an RFC 3339 timestamp to a Unix timestamp."""
+    import datetime  # Imported lazily: it adds 2 ms to a cold start.
 
     try:
         if isinstance(text, str) and _RFC_3339.fullmatch(text):
@@ -175,47 +181,45 @@ def _time(text: Any) -> float:
     )
 
 
-def _binary_or_plain(
+def _decode_binary_or_plain(
     headers: Mapping[str, str], media_type: str, body: bytes, new_id: Callable[[], str]
 ) -> tuple[Envelope, Any]:
     attributes = {name[3:]: value for name, value in headers.items() if name.startswith("ce-")}
     if not _PLAIN.fullmatch("".join(attributes.values())):
         attributes = {name: unquote(value) for name, value in attributes.items()}
     if not attributes:
-        kind = media_type or "application/json"
-        envelope = Envelope(new_id(), DIRECT_SOURCE, DIRECT_TYPE, datacontenttype=kind)
-        data = _content(body, media_type, headers.get("content-type", ""))
-        if (
-            body and media_type == "text/plain" and _is_object(data)
-        ):  # as browsers send it where code names no type
+        content_type = media_type or "application/json"
+        envelope = Envelope(new_id(), DIRECT_SOURCE, DIRECT_TYPE, datacontenttype=content_type)
+        data = _decode_body(body, media_type, headers.get("content-type", ""))
+        if body and media_type == "text/plain" and _is_object(data):  # The default content type of browsers.
             raise InvalidEvent("content type 'text/plain': the body is JSON; send it as application/json")
         return envelope, data
     if media_type:
         attributes["datacontenttype"] = media_type
-    data = _content(body, media_type, headers.get("content-type", ""))
-    return _envelope(attributes, "the header ce-{}"), data
+    data = _decode_body(body, media_type, headers.get("content-type", ""))
+    return _build_envelope(attributes, "the header ce-{}"), data
 
 
 def _is_text(media_type: str) -> bool:
-    """Return whether a body is read here; bytes reach the handler as they were sent."""
+    """Return whether a body is decoded here. Other bodies reach the handler as raw bytes."""
     return media_type.startswith("text/") or _JSON_TYPE.fullmatch(media_type) is not None
 
 
-def _unpacked(body: bytes, encoding: str) -> bytes:
-    from .body_encodings import unpacked
+def _decompress(body: bytes, encoding: str) -> bytes:
+    from .body_encodings import decompress
 
     try:
-        return unpacked(body, encoding)
+        return decompress(body, encoding)
     except LookupError as error:
         raise UnknownEncoding(str(error)) from error
     except ValueError as error:
         raise InvalidEvent(str(error)) from error
 
 
-def _content(body: bytes, media_type: str, content_type: str) -> Any:
-    """Return JSON's value, a text, or the bytes of anything else."""
+def _decode_body(body: bytes, media_type: str, content_type: str) -> Any:
+    """Return the parsed JSON, a string, or the raw bytes, depending on the media type."""
     if not body or media_type == "application/json" or _JSON_TYPE.fullmatch(media_type):
-        return _json(body)
+        return _parse_json(body)
     if _FORM_TYPE.match(media_type) or not _MEDIA_TYPE.fullmatch(media_type):
         raise InvalidEvent(
             f"content type {media_type!r}: the body must be JSON (application/json or "
@@ -226,9 +230,9 @@ def _content(body: bytes, media_type: str, content_type: str) -> Any:
     try:
         return body.decode()
     except UnicodeDecodeError:
-        from .body_encodings import text_of
+        from .body_encodings import decode_charset
     try:
-        return text_of(body, content_type)
+        return decode_charset(body, content_type)
     except ValueError as error:
         raise InvalidEvent(f"content type {media_type!r}: {error}") from error
 
@@ -240,63 +244,65 @@ def _is_object(text: str) -> bool:
         return False
 
 
-def _structured(body: bytes) -> tuple[Envelope, Any]:
-    document = _json(body)
+def _decode_structured(body: bytes) -> tuple[Envelope, Any]:
+    document = _parse_json(body)
     if not isinstance(document, dict):
         raise InvalidEvent("a structured event must be a JSON object")
     data = document.pop("data", None)
     encoded = document.pop("data_base64", None)
-    envelope = _envelope(_texts(document), "the attribute {}")
+    envelope = _build_envelope(_stringify_attributes(document), "the attribute {}")
     if encoded is not None:
         if data is not None:
             raise InvalidEvent("data and data_base64 are mutually exclusive")
         content_type = envelope.datacontenttype or ""
         media_type = content_type.partition(";")[0].strip().lower()
-        data = _content(_base64(encoded, "data_base64 is not valid base64"), media_type, content_type)
+        data = _decode_body(
+            _decode_base64(encoded, "data_base64 is not valid base64"), media_type, content_type
+        )
     return envelope, data
 
 
-def _texts(document: Mapping[str, Any]) -> dict[str, str]:
-    texts: dict[str, str] = {}
+def _stringify_attributes(document: Mapping[str, Any]) -> dict[str, str]:
+    attributes: dict[str, str] = {}
     for name, value in document.items():
         if isinstance(value, bool):
-            texts[name] = "true" if value else "false"
+            attributes[name] = "true" if value else "false"
         elif isinstance(value, str | int):
-            texts[name] = str(value)
+            attributes[name] = str(value)
         elif value is not None:
             raise InvalidEvent(f"the attribute {name!r} must be a string, an integer or a boolean")
-    return texts
+    return attributes
 
 
-def _envelope(attributes: dict[str, str], place: str) -> Envelope:
-    extensions = {name: value for name, value in attributes.items() if name not in ENVELOPE}
+def _build_envelope(attributes: dict[str, str], label: str) -> Envelope:
+    extensions = {name: value for name, value in attributes.items() if name not in CORE_ATTRIBUTES}
     if (
         not all(map(attributes.get, _REQUIRED))
         or attributes["specversion"] != "1.0"
         or "data" in attributes
         or not all(map(_ATTRIBUTE_NAME.fullmatch, extensions))
     ):
-        raise InvalidEvent("; ".join(_problems(attributes, place)))
-    found = attributes.get
+        raise InvalidEvent("; ".join(_problems(attributes, label)))
+    get = attributes.get
     return Envelope(
         attributes["id"],
         attributes["source"],
         attributes["type"],
-        found("subject"),
-        found("time"),
+        get("subject"),
+        get("time"),
         "1.0",
-        found("datacontenttype", "application/json"),
-        found("dataschema"),
+        get("datacontenttype", "application/json"),
+        get("dataschema"),
         extensions,
     )
 
 
-def _problems(attributes: Mapping[str, str], place: str) -> list[str]:
-    problems = [f"{place.format(name)} is missing or empty" for name in _REQUIRED if not attributes.get(name)]
+def _problems(attributes: Mapping[str, str], label: str) -> list[str]:
+    problems = [f"{label.format(name)} is missing or empty" for name in _REQUIRED if not attributes.get(name)]
     if attributes.get("specversion", "1.0") not in ("1.0", ""):
         problems.append(f"specversion is {attributes['specversion'][:20]!r}; only 1.0 is supported")
     if "data" in attributes:
-        problems.append(f"{place.format('data')} is not allowed; send the data in the body")
+        problems.append(f"{label.format('data')} is not allowed; send the data in the body")
     return problems + [
         f"{name[:80]!r} is not a valid attribute name (use a-z and 0-9)"
         for name in attributes
@@ -304,15 +310,15 @@ def _problems(attributes: Mapping[str, str], place: str) -> list[str]:
     ]
 
 
-def _base64(encoded: Any, refusal: str) -> bytes:
+def _decode_base64(encoded: Any, message: str) -> bytes:
     try:
         return base64.b64decode(encoded, validate=True)
     except (TypeError, ValueError) as error:
-        raise InvalidEvent(refusal) from error
+        raise InvalidEvent(message) from error
 
 
-def _json(body: bytes) -> Any:
-    """Parse strictly: UTF-8, no NaN; an empty body is no data, a byte order mark is none of it."""
+def _parse_json(body: bytes) -> Any:
+    """Parse strict UTF-8 JSON without NaN. An empty body is None. A byte order mark is ignored."""
     body = body.removeprefix(BOM_UTF8)
     if not body:
         return None
@@ -324,17 +330,17 @@ def _json(body: bytes) -> Any:
         raise InvalidEvent(f"the body is not JSON: {error}") from error
 
 
-def _no_constant(name: str) -> NoReturn:
+def _reject_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} is not JSON")
 
 
-_decode_json = json.JSONDecoder(parse_constant=_no_constant).decode
+_decode_json = json.JSONDecoder(parse_constant=_reject_constant).decode
 
 
 def unquote(value: str) -> str:
-    """Return the text of an attribute, whose octets came as latin-1: percent-encoded, or UTF-8 as it is.
+    """Decode an attribute's header value, which is percent-encoded or raw UTF-8 read as latin-1.
 
-    The binding wants the first, and Knative sends the second. Either may stand in double quotes.
+    The HTTP binding requires the former, and Knative sends the latter. Either may be in double quotes.
     """
     if quoted := _QUOTED.fullmatch(value):
         value = _ESCAPED.sub(r"\1", quoted[1])

@@ -1,4 +1,4 @@
-"""A request of the web with its answer, which is sent piece by piece as an application makes it."""
+"""An HTTP request with its response, which is streamed as the application produces it."""
 
 import re
 import threading
@@ -6,33 +6,33 @@ import time
 from collections.abc import Iterable
 from http import HTTPStatus
 
-from .http11 import CLOSE, NAME, Request, date
+from .http11 import CLOSE, NAME, Request, date_header
 from .request_origins import client_address
 from .response_headers import filter_headers
 from .server import Connection
 
 _HEADER = re.compile(rf"{NAME}: [\t\x20-\x7e\x80-\xff]*")
-_OF_CONNECTION = frozenset({"connection", "keep-alive", "transfer-encoding"})
-"""Headers that are the server's own."""
+_HOP_BY_HOP_HEADERS = frozenset({"connection", "keep-alive", "transfer-encoding"})
+"""Headers that only the server may set."""
 _REASONS = {each.value: each.phrase for each in HTTPStatus}
 
 
 class Exchange:
-    """One whose answer is kept, as for an event."""
+    """An exchange whose response is buffered, as for an event."""
 
     peer = ("127.0.0.1", 0)
-    """Address and port of who asks."""
+    """The client's address and port."""
 
     def __init__(self, request: Request) -> None:
         self.request = request
         self.status = 0
-        """0 until the application has said one."""
+        """0 until the application has set it."""
         self.headers: list[tuple[str, str]] = []
         """Names are lower case."""
         self.body = bytearray()
         self.begun = self.ended = False
         self.broken = False
-        """Whether nothing more can be sent: the caller has gone, or the time is over."""
+        """Whether nothing more can be sent, because the client disconnected or the timeout passed."""
 
     @property
     def scheme(self) -> str:
@@ -40,37 +40,40 @@ class Exchange:
         return "https" if self.request.headers.get("x-forwarded-proto") == "https" else "http"
 
     def start(self, status: int, headers: Iterable[tuple[str, str]]) -> None:
-        """Take the head, which is sent with the first piece. Raises ValueError."""
+        """Set the status and headers, which are sent with the first chunk. Raises ValueError."""
         if not 200 <= status <= 599:
             raise ValueError(f"the response status is {status}; it must be between 200 and 599")
-        said = [(name.lower(), value) for name, value in headers]
-        for name, value in said:
+        lowercased = [(name.lower(), value) for name, value in headers]
+        for name, value in lowercased:
             if not _HEADER.fullmatch(f"{name}: {value}") or ":" in name:
                 raise ValueError(f"the response header {name!r} contains an invalid character")
-        self.status, self.headers = status, [each for each in said if each[0] not in _OF_CONNECTION]
+        self.status, self.headers = (
+            status,
+            [header for header in lowercased if header[0] not in _HOP_BY_HOP_HEADERS],
+        )
 
     def header(self, name: str) -> str:
-        """Return a header of the answer, empty if it has none."""
-        return next((value for each, value in self.headers if each == name), "")
+        """Return a response header; empty if it is not set."""
+        return next((value for header_name, value in self.headers if header_name == name), "")
 
-    def write(self, piece: bytes, *, last: bool = False) -> None:
-        """Add a piece to the answer. Raises ValueError for one that does not fit its head."""
+    def write(self, chunk: bytes, *, last: bool = False) -> None:
+        """Add a chunk to the response. Raises ValueError if it contradicts the headers."""
         if not self.status or self.ended:
             raise ValueError("response data was sent before the status or after the end of the response")
-        self._send(piece, last)
+        self._send(chunk, last)
         self.ended = last
 
     def is_gone(self) -> bool:
-        """Return whether nobody waits for the answer any more."""
+        """Return whether the client no longer waits for the response."""
         return self.broken
 
-    def _send(self, piece: bytes, last: bool) -> None:
+    def _send(self, chunk: bytes, last: bool) -> None:
         self.begun = True
-        self.body += piece
+        self.body += chunk
 
 
-class Connected(Exchange):
-    """One whose answer goes to a connection."""
+class StreamingExchange(Exchange):
+    """An exchange whose response is written to a connection."""
 
     def __init__(self, request: Request, connection: Connection) -> None:
         super().__init__(request)
@@ -79,59 +82,59 @@ class Connected(Exchange):
         self._admission = connection.admission
         self._lock = threading.Lock()
         self._has_body = self._chunked = False
-        self._left: int | None = None
-        """Bytes that are missing to its Content-Length; None: it has none."""
+        self._remaining: int | None = None
+        """Bytes remaining until Content-Length; None without that header."""
 
     def is_gone(self) -> bool:
         """See Exchange."""
         return self.broken or self._connection.is_gone()
 
-    def take_away(self) -> None:
-        """Let the application send nothing more, from any thread; `begun` is final then."""
+    def abort(self) -> None:
+        """Stop the application from sending more. Thread-safe. `begun` is final afterwards."""
         with self._lock:
             self.broken = True
 
-    def _send(self, piece: bytes, last: bool) -> None:
-        head = b"" if self.begun else self._head(len(piece) if last else None)
-        piece = self._framed(piece, last) if self._has_body else b""
+    def _send(self, chunk: bytes, last: bool) -> None:
+        head = b"" if self.begun else self._head(len(chunk) if last else None)
+        chunk = self._frame(chunk, last) if self._has_body else b""
         with self._lock:
             if self.broken:
                 return
             self.begun = True
         try:
-            if head or piece:
-                self._connection.socket.sendall(head + piece)
-            elif not last:  # no failed write would end an endless answer to HEAD
+            if head or chunk:
+                self._connection.socket.sendall(head + chunk)
+            elif not last:  # An endless response to HEAD writes nothing, so no failed write would end it.
                 self.broken = self.is_gone()
         except OSError:
             self.broken = True
 
     def _head(self, length: int | None) -> bytes:
-        """Return the head; `length` is that of the whole body, if it is known."""
+        """Return the status line and headers. `length` is the body's total length, if known."""
         self.headers = filter_headers(self.headers, self._admission)
         lines = [f"{name}: {value}" for name, value in self.headers]
         is_head_only = self.request.method == "HEAD" or self._admission.is_preflight
         self._has_body = not is_head_only and self.status not in (204, 304)
-        said = self.header("content-length")
-        self._left = int(said) if said else length
-        # Without chunks, which HTTP/1.0 does not have, the end of the connection is that of the body.
-        self._chunked = self._has_body and self._left is None and self.request.keep_alive
+        declared_length = self.header("content-length")
+        self._remaining = int(declared_length) if declared_length else length
+        # HTTP/1.0 has no chunked encoding, so closing the connection ends the body.
+        self._chunked = self._has_body and self._remaining is None and self.request.keep_alive
         if self._chunked:
             lines.append("Transfer-Encoding: chunked")
-        elif self._has_body and not said and length is not None:
+        elif self._has_body and not declared_length and length is not None:
             lines.append(f"Content-Length: {length}")
         if not self.header("date"):
-            lines.append(date(int(time.time())))
-        first = f"HTTP/1.1 {self.status} {_REASONS.get(self.status, 'Unknown')}"
-        return "\r\n".join((first, *lines, "\r\n" if self.request.keep_alive else f"{CLOSE}\r\n")).encode(
-            "latin-1"
-        )
+            lines.append(date_header(int(time.time())))
+        status_line = f"HTTP/1.1 {self.status} {_REASONS.get(self.status, 'Unknown')}"
+        return "\r\n".join(
+            (status_line, *lines, "\r\n" if self.request.keep_alive else f"{CLOSE}\r\n")
+        ).encode("latin-1")
 
-    def _framed(self, piece: bytes, last: bool) -> bytes:
+    def _frame(self, chunk: bytes, last: bool) -> bytes:
         if self._chunked:
-            return (b"%x\r\n%b\r\n" % (len(piece), piece) if piece else b"") + (b"0\r\n\r\n" if last else b"")
-        if self._left is not None:
-            self._left -= len(piece)
-            if self._left < 0 or (last and self._left):
+            return (b"%x\r\n%b\r\n" % (len(chunk), chunk) if chunk else b"") + (b"0\r\n\r\n" if last else b"")
+        if self._remaining is not None:
+            self._remaining -= len(chunk)
+            if self._remaining < 0 or (last and self._remaining):
                 raise ValueError("the length of the response body does not match Content-Length")
-        return piece
+        return chunk

@@ -1,6 +1,6 @@
-"""Requests as the events of AWS Lambda's function URLs, version 2.0, and results as their answers. Pure.
+"""Converts between HTTP and the payload format 2.0 of AWS Lambda function URLs. Pure.
 
-https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html
+See https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html.
 """
 
 import base64
@@ -17,20 +17,24 @@ from .http11 import MONTHS
 
 _TEXT = re.compile(r"text/|[^;]*[/+](?:json|xml|javascript|yaml)\s*(?:;|$)", re.IGNORECASE)
 _DEFAULT = "$default"
-_ALLOWED = "statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string"
+_RESPONSE_FORMAT_HINT = (
+    "statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string"
+)
 
 
 def is_text(content_type: str) -> bool:
-    """Return whether bodies of a type are texts; others are base64 in JSON, and so are forms, as at AWS."""
+    """Return whether a content type is text. Other bodies, including forms, are base64 as in AWS."""
     return _TEXT.match(content_type) is not None
 
 
-def event_of(exchange: Exchange, context: Context) -> dict[str, Any]:
+def build_event(exchange: Exchange, context: Context) -> dict[str, Any]:
     """Return the event for a request."""
     request, now = exchange.request, time.time()
-    headers, moment = dict(request.headers), time.gmtime(now)
-    cookies = [each.strip() for each in headers.pop("cookie", "").split(";") if each.strip()]
-    query = {name: ",".join(each) for name, each in parse_qs(request.query, keep_blank_values=True).items()}
+    headers, utc = dict(request.headers), time.gmtime(now)
+    cookies = [cookie.strip() for cookie in headers.pop("cookie", "").split(";") if cookie.strip()]
+    query = {
+        name: ",".join(values) for name, values in parse_qs(request.query, keep_blank_values=True).items()
+    }
     host = headers.get("host", "")
     return {
         "version": "2.0",
@@ -55,14 +59,14 @@ def event_of(exchange: Exchange, context: Context) -> dict[str, Any]:
             "requestId": context.invocation_id,
             "routeKey": _DEFAULT,
             "stage": _DEFAULT,
-            "time": time.strftime(f"%d/{MONTHS[moment.tm_mon - 1]}/%Y:%H:%M:%S +0000", moment),
+            "time": time.strftime(f"%d/{MONTHS[utc.tm_mon - 1]}/%Y:%H:%M:%S +0000", utc),
             "timeEpoch": int(now * 1000),
         },
-        **_body(request.body, headers.get("content-type", "")),
+        **_body_fields(request.body, headers.get("content-type", "")),
     }
 
 
-def _body(body: bytes, content_type: str) -> dict[str, Any]:
+def _body_fields(body: bytes, content_type: str) -> dict[str, Any]:
     if not body:
         return {"isBase64Encoded": False}
     with contextlib.suppress(UnicodeDecodeError):
@@ -71,22 +75,28 @@ def _body(body: bytes, content_type: str) -> dict[str, Any]:
     return {"body": base64.b64encode(body).decode(), "isBase64Encoded": True}
 
 
-def answer(exchange: Exchange, result: str) -> None:
-    """Answer with a handler's result, which is JSON. Raises ValueError if it describes no answer."""
+def write_response(exchange: Exchange, result: str) -> None:
+    """Send a handler's JSON result as the response. Raises ValueError if it is not a valid one."""
     value = json.loads(result)
-    said = value if isinstance(value, dict) and "statusCode" in value else {"statusCode": 200, "body": value}
-    status, named, cookies = said["statusCode"], said.get("headers") or {}, said.get("cookies") or []
-    if type(status) is not int or not isinstance(named, dict) or not isinstance(cookies, list):
-        raise ValueError(f"the handler returned an invalid HTTP response: {_ALLOWED}")
+    response = (
+        value if isinstance(value, dict) and "statusCode" in value else {"statusCode": 200, "body": value}
+    )
+    status, given_headers, cookies = (
+        response["statusCode"],
+        response.get("headers") or {},
+        response.get("cookies") or [],
+    )
+    if type(status) is not int or not isinstance(given_headers, dict) or not isinstance(cookies, list):
+        raise ValueError(f"the handler returned an invalid HTTP response: {_RESPONSE_FORMAT_HINT}")
     headers = {"content-type": "application/json"} | {
-        name.lower(): _text(each) for name, each in named.items()
+        name.lower(): _to_string(header_value) for name, header_value in given_headers.items()
     }
     headers.pop("content-length", None)
-    text = "" if said is value and said.get("body") is None else _text(said["body"])
-    body = base64.b64decode(text, validate=True) if said.get("isBase64Encoded") is True else text.encode()
-    exchange.start(status, [*headers.items(), *(("set-cookie", _text(each)) for each in cookies)])
+    text = "" if response is value and response.get("body") is None else _to_string(response["body"])
+    body = base64.b64decode(text, validate=True) if response.get("isBase64Encoded") is True else text.encode()
+    exchange.start(status, [*headers.items(), *(("set-cookie", _to_string(cookie)) for cookie in cookies)])
     exchange.write(body, last=True)
 
 
-def _text(value: Any) -> str:
+def _to_string(value: Any) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))

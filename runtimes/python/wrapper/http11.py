@@ -1,8 +1,8 @@
-"""HTTP/1.1 without I/O: bytes in, requests out, or a `BadRequest` that says which status to answer with.
+"""An HTTP/1.1 request parser without I/O. `server.py` does the I/O.
 
-The reader is strict, because lenient readers are what request smuggling lives on: line ends are CRLF, a
-message has a length or is chunked but never both, a header that decides something comes once. Sizes are
-limited in bytes, as a security limit. The shell around it is `server.py`.
+The parser is strict, to prevent request smuggling. Lines must end with CRLF. A message has a length or is
+chunked, never both. Significant headers must not be repeated. All sizes are limited. Invalid input raises
+`BadRequest` with the status to return.
 """
 
 import functools
@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 MAX_HEAD_BYTES = 32 * 1024
-"""Request line and headers together, and trailers again."""
+"""Limit for the request line and headers together. Trailers have the same limit."""
 MAX_CHUNK_LINE_BYTES = 256
-"""A chunk's size, extensions, which mean nothing here, and CRLF."""
+"""Limit for a chunk's size line, including the ignored extensions and CRLF."""
 
 REASONS = {
     100: "Continue",
@@ -42,23 +42,23 @@ CLOSE = "Connection: close\r\n"
 NAME = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]+"
 _REQUEST_LINE = re.compile(rf"({NAME}) (/[\x21-\x7e]*|\*) HTTP/([0-9])\.([0-9])")
 _AUTHORITY = re.compile(r" https?://[^/? ]+/?", re.IGNORECASE)
-"""What stands before the path in a target as for a proxy."""
+"""The scheme and authority of an absolute-form request target."""
 _HEADER = re.compile(rf"^({NAME}):([\t\x20-\x7e\x80-\xff]*)\r\n", re.MULTILINE)
 _LENGTH = re.compile(r"[0-9]{1,15}", re.ASCII)
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[^\r\n]*)?")
-_SINGLE = frozenset(
+_UNIQUE_HEADERS = frozenset(
     {"authorization", "content-encoding", "content-length", "content-type", "expect", "host"}
     | {"transfer-encoding", "x-correlation-id"}
 )
 
 
 class BadRequest(Exception):
-    """The peer sent what is no acceptable request; the connection cannot be used further."""
+    """The peer sent an invalid request. The connection cannot be reused."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
         self.status = status
-        """The HTTP status to answer with."""
+        """The HTTP status to return."""
         self.message = message
 
 
@@ -86,16 +86,16 @@ class Request(NamedTuple):
 
 
 class Response(NamedTuple):
-    """An answer, not yet framed; `encode` adds Content-Length and Connection."""
+    """A response before framing. `encode` adds Content-Length and Connection."""
 
     status: int
     headers: tuple[str, ...] = ()
-    """Lines without their ends."""
+    """Header lines, without line endings."""
     body: bytes = b""
 
 
 SENT = Response(0)
-"""Stands for an answer that the application has sent by itself, and whole."""
+"""Marks a response that the application has already sent completely."""
 
 
 def has_body(headers: Mapping[str, str]) -> bool:
@@ -104,15 +104,15 @@ def has_body(headers: Mapping[str, str]) -> bool:
 
 
 def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> bytes:
-    """Frame a response; `head_only` leaves the body out, as an answer to HEAD must.
+    """Frame a response. `head_only` omits the body, as required for HEAD.
 
-    Raises ValueError when a header would break the framing.
+    Raises ValueError if a header would break the framing.
     """
     status, headers, body = response
     lines = "\r\n".join(
         (
             f"HTTP/1.1 {status} {REASONS.get(status, 'Unknown')}",
-            date(int(time.time())),
+            date_header(int(time.time())),
             *headers,
             f"Content-Length: {len(body)}",
         )
@@ -125,8 +125,8 @@ def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> 
 
 
 @functools.lru_cache(maxsize=1)
-def date(seconds: int) -> str:
-    """Return the header Date; time.strftime would write it in the language of the function's locale."""
+def date_header(seconds: int) -> str:
+    """Return the Date header. time.strftime would use the function's locale for the names."""
     now = time.gmtime(seconds)
     day, month = _DAYS[now.tm_wday], MONTHS[now.tm_mon - 1]
     return f"Date: {day}, {now.tm_mday:02} {month} {now.tm_year} {time.strftime('%H:%M:%S', now)} GMT"
@@ -137,10 +137,10 @@ MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", 
 
 
 class RequestReader:
-    """Collects the bytes of one connection and cuts requests from them, in order.
+    """Buffers the bytes of one connection and parses requests from them, in order.
 
-    Call `receive` with every piece that arrives, then `next_request` until it returns None. After a
-    `BadRequest` the reader is of no further use.
+    Call `receive` with all incoming data, then `next_request` until it returns None. The reader is unusable
+    after a `BadRequest`.
     """
 
     def __init__(self, *, max_body_bytes: int) -> None:
@@ -155,7 +155,7 @@ class RequestReader:
         return self._head is None and bool(self._buffer)
 
     def receive(self, data: bytes) -> None:
-        """Take bytes from the peer."""
+        """Buffer bytes from the peer."""
         self._buffer += data
 
     def discard(self) -> None:
@@ -168,7 +168,7 @@ class RequestReader:
             self._head = self._take_head()
             if self._head is None:
                 return None
-            self._body = _body_of(self._head.request, self._max_body_bytes)
+            self._body = _body_reader(self._head.request, self._max_body_bytes)
         return self._head.request
 
     def next_request(self) -> Request | None:
@@ -181,14 +181,14 @@ class RequestReader:
         )
 
     def take_continue(self) -> bool:
-        """Say, once a request, whether the peer waits for `100 Continue` before it sends the body."""
+        """Return True, once per request, if the peer waits for `100 Continue`."""
         if self._head is None or not self._head.expects_continue or self._buffer:
             return False
         self._head = self._head._replace(expects_continue=False)
         return True
 
     def _take_head(self) -> "_Head | None":
-        while self._buffer.startswith(b"\r\n"):  # some clients end a body by an empty line
+        while self._buffer.startswith(b"\r\n"):  # Some clients send an empty line after a body.
             del self._buffer[:2]
         end = self._buffer.find(b"\r\n\r\n")
         if end > MAX_HEAD_BYTES or (end < 0 and len(self._buffer) > MAX_HEAD_BYTES):
@@ -243,7 +243,7 @@ class _ChunkedBody:
         size = self._size(bytes(buffer[self._position : line_end]))
         if size == 0:
             self._last = True
-            self._position = line_end  # trailers begin with this line end, so that none look like one more
+            self._position = line_end  # Keep this line ending, so that empty trailers need no special case.
             return True
         end = line_end + 2 + size
         if len(buffer) < end + 2:
@@ -283,51 +283,51 @@ def _parse_head(line: str, lines: str) -> _Head:
     if major != "1":
         raise BadRequest(505, f"HTTP/{major}.{minor} is not supported; use HTTP/1.1 or HTTP/1.0")
     headers = _parse_headers(lines)
-    modern = minor != "0"
-    if modern and "host" not in headers:
+    is_http11 = minor != "0"
+    if is_http11 and "host" not in headers:
         raise BadRequest(400, "the Host header is missing")
     if " " in headers.get("host", ""):
         raise BadRequest(400, "the Host header is invalid")
-    if not modern and "transfer-encoding" in headers:
+    if not is_http11 and "transfer-encoding" in headers:
         raise BadRequest(400, "HTTP/1.0 does not support Transfer-Encoding")
     path, _, query = target.partition("?")
     raw_headers = lines if len(headers) < lines.count("\n") else ""
-    request = Request(method, path, headers, b"", _keep_alive(headers, modern), query, raw_headers)
-    return _Head(request, _expects_continue(headers, modern))
+    request = Request(method, path, headers, b"", _keep_alive(headers, is_http11), query, raw_headers)
+    return _Head(request, _expects_continue(headers, is_http11))
 
 
 def _parse_headers(lines: str) -> dict[str, str]:
     """Parse header lines, each with its line end."""
-    found = _HEADER.findall(lines)
-    if len(found) != lines.count("\n"):  # a header begins after a line end and ends with the next one
+    pairs = _HEADER.findall(lines)
+    if len(pairs) != lines.count("\n"):  # Every line must match exactly one header.
         raise BadRequest(400, "a header is not in the form `name: value`")
     headers: dict[str, str] = {}
-    for name, value in found:
+    for name, value in pairs:
         name, value = name.lower(), value.strip(" \t")
         if name in headers:
-            if name in _SINGLE or name.startswith("ce-"):
+            if name in _UNIQUE_HEADERS or name.startswith("ce-"):
                 raise BadRequest(400, f"the header {name} is duplicated")
             value = headers[name] + ("; " if name == "cookie" else ", ") + value
         headers[name] = value
     return headers
 
 
-def _keep_alive(headers: dict[str, str], modern: bool) -> bool:
-    if not modern or "connection" not in headers:
-        return modern
+def _keep_alive(headers: dict[str, str], is_http11: bool) -> bool:
+    if not is_http11 or "connection" not in headers:
+        return is_http11
     return "close" not in {option.strip().lower() for option in headers["connection"].split(",")}
 
 
-def _expects_continue(headers: dict[str, str], modern: bool) -> bool:
+def _expects_continue(headers: dict[str, str], is_http11: bool) -> bool:
     expectation = headers.get("expect")
-    if not modern or expectation is None:
+    if not is_http11 or expectation is None:
         return False
     if expectation.lower() != "100-continue":
         raise BadRequest(417, "only Expect: 100-continue is supported")
     return True
 
 
-def _body_of(head: Request, max_bytes: int) -> _FixedBody | _ChunkedBody:
+def _body_reader(head: Request, max_bytes: int) -> _FixedBody | _ChunkedBody:
     length, encoding = head.headers.get("content-length"), head.headers.get("transfer-encoding")
     if encoding is not None:
         if length is not None:

@@ -1,14 +1,13 @@
-"""Running the handler within its time.
+"""Runs the handler and enforces its timeout.
 
-A call runs in the thread that serves its connection: handing it to another one costs time, and is done for
-functions that have one call at a time, or need it (`thread_affinity.py`). A handler that has begun is never
-called again for the same request, and a call that had to wait begins only if its caller is still there.
+An invocation runs in its connection's thread, because a handoff is slow. It runs in the main thread only if
+the concurrency is 1 or the handler requires it (`thread_affinity.py`). A handler is never started twice for
+one request. A queued invocation starts only if its client is still connected.
 
-One thread watches the deadlines of all calls. When a call's time is over, it is answered from there, and an
-async handler is cancelled; a synchronous one cannot be stopped from outside. A handler that has not ended
-shortly after is stuck: the instance then takes no new calls, lets the others finish and is replaced, so that
-stuck threads never pile up. A process for each call could be ended, but would cost tens of milliseconds, and
-the connections that parsers keep between calls.
+One watchdog thread tracks all deadlines. On a timeout it sends the response and cancels an async handler. A
+synchronous handler cannot be stopped. If it has not ended shortly afterwards, it is stuck: the instance stops
+accepting invocations, drains and is replaced, so stuck threads never accumulate. A process per invocation
+could be killed, but would cost tens of milliseconds and the connections that handlers reuse.
 """
 
 import contextlib
@@ -37,19 +36,19 @@ if TYPE_CHECKING:
 GRACE_SECONDS = 0.5
 """How long after its time limit a handler may still end before it counts as stuck."""
 
-_OF_THREADS = (
+_MAIN_THREAD_ERRORS = (
     "signal only works in main thread",
     "no current event loop in thread 'http'",
     "'_thread._local' object has no attribute",
 )
 """Python's errors for code that works in the main thread only."""
-_OF_SQLITE = "SQLite objects created in a thread"
-"""Its error for a connection that an earlier call has opened in its own thread."""
-_ONE_AT_A_TIME = "set spec.scaling.containerConcurrency to 1"
+_SQLITE_THREAD_ERROR = "SQLite objects created in a thread"
+"""SQLite's error for a connection that an earlier invocation opened in another thread."""
+_CONCURRENCY_HINT = "set spec.scaling.containerConcurrency to 1"
 _log = logging.getLogger("wrapper")
 
 _NEVER = float("inf")
-"""The deadline of a call for which the instance was given up."""
+"""The deadline of a stuck invocation, for which the instance is already shutting down."""
 
 
 class Invoker:
@@ -74,22 +73,22 @@ class Invoker:
         self._loop = _Loop(self._module_context)
         self._suspects = Suspects()
         self._running: set[_Task] = set()
-        """Handlers that have not ended, late ones included."""
+        """Handlers that have not ended, including those that timed out."""
         self._lock = threading.Lock()
-        self._place_free = threading.Condition(self._lock)
+        self._slot_freed = threading.Condition(self._lock)
         self._waiting = 0
-        self._looked_at = threading.Condition(self._lock)
-        self._next_look = float("inf")
-        """The time at which the watching thread checks the deadlines again."""
+        self._deadlines_changed = threading.Condition(self._lock)
+        self._next_check = float("inf")
+        """The time of the watchdog's next check."""
 
-    def watch(self) -> None:
-        """Choose the thread of calls, and start to watch their deadlines."""
+    def start_watchdog(self) -> None:
+        """Choose the thread for invocations, and start the watchdog."""
         if not self._in_main_thread and needs_main_thread(self._handler.function):
-            self._move()
-        threading.Thread(target=self._watch, name="deadlines", daemon=True).start()
+            self._switch_to_main_thread()
+        threading.Thread(target=self._run_watchdog, name="deadlines", daemon=True).start()
 
     def wait_for(self, value: Awaitable[None], seconds: float | None = None) -> None:
-        """Run what is no call in the event loop of calls. Raises what that raises, or TimeoutError."""
+        """Run an awaitable in the handlers' event loop. Raises what it raises, or TimeoutError."""
         self._loop.submit(value).result(seconds)
 
     def call(
@@ -101,28 +100,29 @@ class Invoker:
         *,
         within_seconds: float = float("inf"),
     ) -> Outcome | None:
-        """Run the handler and return how it ended; `within_seconds` is the time that the event itself leaves.
+        """Run the handler and return its outcome.
 
-        `is_gone` says whether the caller has gone; it is asked if the call had to wait.
+        `within_seconds` is the time left until the event's own deadline. `is_gone` reports whether the client
+        has disconnected, and is checked after waiting.
 
-        When it did not end in time, `on_late` was called with the outcome from another thread, and None is
-        returned when the handler ends at last; `on_stuck` is called when it does not.
+        On a timeout, `on_late` receives the outcome in another thread, and this method returns None when the
+        handler finally ends. `on_stuck` is called if it does not end.
         """
-        if not self._suspects.found:
-            return self._call(data, context, on_late, is_gone, within_seconds)
-        if self._suspects.deaths(context.event):
+        if not self._suspects.slots_by_digest:
+            return self._invoke(data, context, on_late, is_gone, within_seconds)
+        if self._suspects.crash_count(context.event):
             error = "the function's process ended during this call"
             logs.log_failure(context, error_code=Code.RUNTIME, error=error)
-        latest = time.monotonic() + within_seconds
-        with self._suspects.turn(context.event, min(self._timeout_seconds, within_seconds)):
-            left = latest - time.monotonic()
-            if left <= 0:
+        deadline = time.monotonic() + within_seconds
+        with self._suspects.isolate(context.event, min(self._timeout_seconds, within_seconds)):
+            remaining = deadline - time.monotonic()
+            if remaining <= 0:
                 return Outcome(None, call_failures.past_deadline(), 0.0)
             if is_gone():
-                return Outcome(None, call_failures.caller_gone(), 0.0)
-            return self._call(data, context, on_late, is_gone, left)
+                return Outcome(None, call_failures.client_disconnected(), 0.0)
+            return self._invoke(data, context, on_late, is_gone, remaining)
 
-    def _call(
+    def _invoke(
         self,
         data: Any,
         context: Context,
@@ -131,20 +131,20 @@ class Invoker:
         within_seconds: float,
     ) -> Outcome | None:
         task = _Task(self._handler, data, context, self._loop, on_late)
-        if refusal := self._enter(task, is_gone, within_seconds):
-            return refusal
+        if rejection := self._acquire_slot(task, is_gone, within_seconds):
+            return rejection
         task.slot = self._suspects.begin(context.event)
         if self._in_main_thread:
             self._main_thread.run(functools.partial(self._module_context.run, task.run))
         else:
             self._module_context.run(task.run)
             if task.failure:
-                self._learn(task)
+                self._handle_thread_error(task)
         duration = time.monotonic() - task.began
         with self._lock:
             self._running.discard(task)
             if self._waiting:
-                self._place_free.notify()
+                self._slot_freed.notify()
             late = task.late
         self._suspects.end(task.slot)
         if late is None:
@@ -152,76 +152,80 @@ class Invoker:
         late.wait()
         return None
 
-    def _learn(self, task: "_Task") -> None:
-        """Say what helps a handler that failed because of its thread, and do that for the calls to come."""
+    def _handle_thread_error(self, task: "_Task") -> None:
+        """Add a hint to a thread-related failure, and move later invocations to the main thread."""
         failure = task.failure
-        if failure is None or not any(text in failure.message for text in (*_OF_THREADS, _OF_SQLITE)):
+        if failure is None or not any(
+            text in failure.message for text in (*_MAIN_THREAD_ERRORS, _SQLITE_THREAD_ERROR)
+        ):
             return
-        message = f"{failure.message}; {_ONE_AT_A_TIME}"
+        message = f"{failure.message}; {_CONCURRENCY_HINT}"
         task.failure = failure._replace(code=Code.RUNTIME, message=message, kind="runtime")
-        if _OF_SQLITE not in failure.message and not task.is_async and not self._in_main_thread:
-            self._move()
+        if _SQLITE_THREAD_ERROR not in failure.message and not task.is_async and not self._in_main_thread:
+            self._switch_to_main_thread()
 
-    def _move(self) -> None:
+    def _switch_to_main_thread(self) -> None:
         """Call the handler in the main thread from now on."""
         with self._lock:
             self._in_main_thread, self._max_concurrency = True, 1
         _log.warning(
-            f"the handler requires the main thread, so invocations run one at a time; {_ONE_AT_A_TIME}"
+            f"the handler requires the main thread, so invocations run one at a time; {_CONCURRENCY_HINT}"
         )
 
-    def _enter(self, task: "_Task", is_gone: Callable[[], bool], within_seconds: float) -> Outcome | None:
-        """Wait for a free place; return why the handler is not to begin."""
+    def _acquire_slot(
+        self, task: "_Task", is_gone: Callable[[], bool], within_seconds: float
+    ) -> Outcome | None:
+        """Wait for a concurrency slot. Return an outcome if the handler must not start."""
         now = time.monotonic()
-        latest = now + within_seconds
+        event_deadline = now + within_seconds
         with self._lock:
             if len(self._running) >= self._max_concurrency:
                 began = now
                 self._waiting += 1
-                free = self._place_free.wait_for(
+                has_slot = self._slot_freed.wait_for(
                     lambda: len(self._running) < self._max_concurrency,
                     min(self._timeout_seconds, within_seconds),
                 )
                 self._waiting -= 1
                 now = time.monotonic()
-                if not free:
+                if not has_slot:
                     return Outcome(None, call_failures.saturated(self._max_concurrency), now - began)
                 if is_gone():
-                    self._place_free.notify()
-                    return Outcome(None, call_failures.caller_gone(), now - began)
+                    self._slot_freed.notify()
+                    return Outcome(None, call_failures.client_disconnected(), now - began)
             task.began = now
             due = now + self._timeout_seconds
-            if latest <= due:
-                due, task.hurried = latest, True
+            if event_deadline <= due:
+                due, task.hurried = event_deadline, True
             task.due = task.context.deadline = due
             self._running.add(task)
-            if due < self._next_look:
-                self._looked_at.notify()
+            if due < self._next_check:
+                self._deadlines_changed.notify()
             return None
 
-    def _watch(self) -> None:
+    def _run_watchdog(self) -> None:
         with self._lock:
             while True:
                 now = time.monotonic()
-                for task in [each for each in self._running if each.due <= now]:
-                    self._overdue(task)
-                # A call that begins from now on is due a whole timeout later, or says so.
-                dues = [each.due for each in self._running if each.due < _NEVER]
-                self._next_look = min(dues, default=now + self._timeout_seconds)
-                self._looked_at.wait(max(0.0, self._next_look - time.monotonic()))
+                for task in [running for running in self._running if running.due <= now]:
+                    self._handle_overdue(task)
+                # A new invocation is due a full timeout later, or notifies this thread.
+                deadlines = [running.due for running in self._running if running.due < _NEVER]
+                self._next_check = min(deadlines, default=now + self._timeout_seconds)
+                self._deadlines_changed.wait(max(0.0, self._next_check - time.monotonic()))
 
-    def _overdue(self, task: "_Task") -> None:
-        """Give up a call or, the second time, the instance; in a thread that may wait for a slow peer."""
+    def _handle_overdue(self, task: "_Task") -> None:
+        """Time out an invocation, or the second time stop the instance. Uses a thread, as it may block."""
         if task.late is not None:
             task.due = _NEVER
             action = self._on_stuck
         else:
             self._suspects.clear(task.slot)
             task.late, task.due = threading.Event(), task.due + GRACE_SECONDS
-            action = functools.partial(self._give_up, task, task.late)
+            action = functools.partial(self._time_out, task, task.late)
         threading.Thread(target=action, name="late", daemon=True).start()
 
-    def _give_up(self, task: "_Task", answered: threading.Event) -> None:
+    def _time_out(self, task: "_Task", responded: threading.Event) -> None:
         task.cancel()
         failure = call_failures.timed_out(self._timeout_seconds)
         if task.hurried:
@@ -230,19 +234,19 @@ class Invoker:
         try:
             task.on_late(Outcome(None, failure, time.monotonic() - task.began))
         finally:
-            answered.set()
+            responded.set()
 
 
 class _Task:
-    """One call."""
+    """One invocation."""
 
-    # Few calls change these values, and setting them for each call takes time.
+    # Class-level defaults: few invocations change them, and setting them each time is slow.
     late: threading.Event | None = None
-    """Not None once the call was given up; set when it is answered: until then its connection stays open."""
+    """Created on timeout, and set once the response is sent. The connection stays open until then."""
     began = due = 0.0
     slot = -1
     hurried = False
-    """Whether the event's own deadline limits the call, and not the function's time limit."""
+    """Whether the event's deadline limits the invocation, rather than the function's timeout."""
     result: str | None = None
     failure: Failure | None = None
     _future: "concurrent.futures.Future[Any] | None" = None
@@ -267,14 +271,14 @@ class _Task:
             self._future.cancel()
 
     def run(self) -> None:
-        """Call the handler and keep its result or failure; never raises."""
+        """Call the handler and store its result or failure. Never raises."""
         current.set(self.context)
         try:
             value = self._handler(self._data, self.context)
             if type(value) is not dict and isinstance(value, Awaitable):
                 value = self._await(value)
             self.result = to_json(value)
-        except BaseException as error:  # the top of the parser's code; sys.exit ends the call only
+        except BaseException as error:  # Top level of the function's code: sys.exit ends only the invocation.
             self.failure = call_failures.from_exception(error)
         finally:
             try:  # noqa: SIM105 - contextlib.suppress would take as long as the flush
@@ -295,9 +299,9 @@ class _Task:
 
 
 class _Loop:
-    """One event loop for all async handlers, so that clients that they keep between calls stay usable.
+    """One event loop for all async handlers, so that clients reused between invocations work.
 
-    Made at the first need: asyncio doubles the wrapper's start.
+    It is created lazily, because asyncio doubles the wrapper's startup time.
     """
 
     def __init__(self, module_context: ModuleContext) -> None:
@@ -311,13 +315,13 @@ class _Loop:
         with self._lock:
             if self._loop is None:
                 self._loop = asyncio.new_event_loop()
-                self._loop.set_task_factory(_task_of_call)
+                self._loop.set_task_factory(_create_task)
                 self._loop.set_exception_handler(_log_late_error)
                 run = functools.partial(self._run, self._loop)
                 threading.Thread(
                     target=self._module_context.run, args=(run,), name="asyncio", daemon=True
                 ).start()
-        return asyncio.run_coroutine_threadsafe(_completed(value), self._loop)
+        return asyncio.run_coroutine_threadsafe(_as_coroutine(value), self._loop)
 
     @staticmethod
     def _run(loop: "asyncio.AbstractEventLoop") -> None:
@@ -326,8 +330,8 @@ class _Loop:
                 loop.run_forever()
 
 
-def _task_of_call(loop: "asyncio.AbstractEventLoop", coroutine: Any, **options: Any) -> "asyncio.Future[Any]":
-    """Create a task that knows the call that started it."""
+def _create_task(loop: "asyncio.AbstractEventLoop", coroutine: Any, **options: Any) -> "asyncio.Future[Any]":
+    """Create a task that records the invocation that started it."""
     import asyncio
 
     task = asyncio.Task(coroutine, loop=loop, **options)
@@ -335,12 +339,12 @@ def _task_of_call(loop: "asyncio.AbstractEventLoop", coroutine: Any, **options: 
     return task
 
 
-def _log_late_error(_loop: "asyncio.AbstractEventLoop", told: dict[str, Any]) -> None:
+def _log_late_error(_loop: "asyncio.AbstractEventLoop", details: dict[str, Any]) -> None:
     """Log the exception of a task or callback that no code awaits."""
-    task, handle = told.get("task") or told.get("future"), told.get("handle")
-    call = handle._context.get(current) if handle else getattr(task, "call", None)
-    logs.log_late_error(call, told["message"], told.get("exception"))
+    task, handle = details.get("task") or details.get("future"), details.get("handle")
+    invocation = handle._context.get(current) if handle else getattr(task, "call", None)
+    logs.log_background_error(invocation, details["message"], details.get("exception"))
 
 
-async def _completed(value: Awaitable[Any]) -> Any:
+async def _as_coroutine(value: Awaitable[Any]) -> Any:
     return await value

@@ -1,10 +1,11 @@
-"""A sample of the calls with event and answer: people look them up, and new code is tried on them.
+"""Records a sample of invocations, for the invocation history and for replay tests.
 
-They leave by the log, which is collected anyway, so a function needs no further port and no right. A call
-that is kept costs a tuple; a thread packs those of a second. `automation/runs/calls.py` reads the lines.
+Records are written to the log, which is collected anyway, so a function needs no extra port or permission.
+Recording an invocation costs one tuple. A thread compresses them once per second. The control plane reads the
+lines.
 
-A quiet function keeps all of its calls, a busy one a few in a minute. Odd calls have a budget of their own,
-so that the usual ones do not crowd them out.
+A quiet function records every invocation, a busy one a few per minute. Outliers have their own budget, so
+that normal invocations do not crowd them out.
 """
 
 import base64
@@ -19,144 +20,154 @@ from .call_failures import Outcome
 from .context import Context
 from .http11 import Request
 
-USUAL, ODD = 100.0, 20.0
-"""Calls that may be kept at once."""
+NORMAL_BUDGET, OUTLIER_BUDGET = 100.0, 20.0
+"""Token bucket sizes: the number of invocations that can be recorded in a burst."""
 REFILL_SECONDS = 10.0
-"""Time after which one more of each sort may be kept."""
-CALL_BYTES = 4096
-"""A longer call counts as several, which bounds what a day adds to the log."""
+"""Each budget gains one token in this time."""
+BYTES_PER_TOKEN = 4096
+"""A larger invocation costs several tokens, which bounds the daily log volume."""
 MAX_BYTES = 32 * 1024
-"""Longest event and longest answer that are kept."""
-WAIT_SECONDS = 1.0
-"""How long calls wait for others; those of a process that is killed meanwhile are lost."""
-PIECE_CHARACTERS = 12_000
-"""Readers of logs split lines of 16 KiB."""
-MAX_FORMS = 1000
-LOOKED_AT = 16
-"""One call in so many is looked at for a new form: that costs as much as all else here."""
+"""Maximum size of a recorded event or response."""
+BATCH_SECONDS = 1.0
+"""Records are batched for this long. They are lost if the process is killed meanwhile."""
+CHUNK_CHARACTERS = 12_000
+"""Log collectors split lines at 16 KiB."""
+MAX_SHAPES = 1000
+SHAPE_SAMPLING_INTERVAL = 16
+"""Only one invocation in this many is checked for a new shape, because the check is expensive."""
 _LINE = '{"calls":"%s","level":"info","logger":"wrapper","message":"calls"}\n'
 _HEADERS = ("ce-", "content-type", "content-encoding")
 
 
-class Keeping(NamedTuple):
-    """What the platform wants kept."""
+class RecordingSettings(NamedTuple):
+    """What to record."""
 
     mask: tuple[str, ...] = ()
-    """Names of fields whose values are not kept, in lower case."""
+    """Lowercase names of the fields whose values are masked."""
     requests: bool = False
-    """Whether the HTTP requests of a call are kept, with their answers."""
+    """Whether an invocation's outbound HTTP requests and their responses are recorded."""
     secrets: tuple[str, ...] = ()
-    """Values that are kept nowhere."""
+    """Values that are masked everywhere."""
 
 
-def keeping_from(environ: Mapping[str, str]) -> Keeping | None:
-    """Read KNATIVE_LAMBDA_CALLS: `false`, or an object. Without it revisions of Knative keep calls."""
-    said = json.loads(environ.get("KNATIVE_LAMBDA_CALLS") or ("{}" if environ.get("K_REVISION") else "false"))
-    if said is False:
+def read_recording_settings(environ: Mapping[str, str]) -> RecordingSettings | None:
+    """Read KNATIVE_LAMBDA_CALLS: `false` or an object. Recording defaults to on under Knative."""
+    config = json.loads(
+        environ.get("KNATIVE_LAMBDA_CALLS") or ("{}" if environ.get("K_REVISION") else "false")
+    )
+    if config is False:
         return None
-    secrets = filter(None, map(environ.get, said.get("secrets", ())))
-    return Keeping(tuple(said.get("mask", ())), said.get("requests", False), tuple(secrets))
+    secrets = filter(None, map(environ.get, config.get("secrets", ())))
+    return RecordingSettings(tuple(config.get("mask", ())), config.get("requests", False), tuple(secrets))
 
 
-class KeptCalls:
-    """Those of one instance. Any thread may add; if two do at once, a budget is only a little off."""
+class InvocationRecorder:
+    """Records one instance's invocations. A race between threads only skews a budget slightly."""
 
-    def __init__(self, keeping: Keeping) -> None:
-        self._keeping = keeping
-        self._budgets = [USUAL, ODD]
-        self._filled = time.monotonic()
-        self._slowest, self._turn = 0.0, 0
-        self._forms: set[int] = set()
-        self._waiting: list[tuple[float, bool, Request, Context, Outcome]] = []
-        self._something = threading.Event()
+    def __init__(self, settings: RecordingSettings) -> None:
+        self._settings = settings
+        self._budgets = [NORMAL_BUDGET, OUTLIER_BUDGET]
+        self._refilled_at = time.monotonic()
+        self._slowest, self._count = 0.0, 0
+        self._shapes: set[int] = set()
+        self._pending: list[tuple[float, bool, Request, Context, Outcome]] = []
+        self._has_pending = threading.Event()
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
 
     def add(self, request: Request, data: Any, context: Context, outcome: Outcome) -> None:
-        """Keep a call if it is its turn."""
-        if time.monotonic() - self._filled > REFILL_SECONDS:
+        """Record an invocation if the budget allows it."""
+        if time.monotonic() - self._refilled_at > REFILL_SECONDS:
             self._refill()
-        is_odd = self._budgets[0] < 1
-        if is_odd and (self._budgets[1] < 1 or not self._stands_out(data, outcome)):
+        is_outlier = self._budgets[0] < 1
+        if is_outlier and (self._budgets[1] < 1 or not self._is_outlier(data, outcome)):
             return
         size = min(len(request.body), MAX_BYTES) + min(len(outcome.result or ""), MAX_BYTES)
-        size += sum(len(one.sent) + len(one.received) for one in context.requests)
-        self._budgets[is_odd] -= 1 + size // CALL_BYTES
-        self._waiting.append((time.time(), is_odd, request, context, outcome))
-        if not self._something.is_set():
-            self._something.set()
+        size += sum(len(outbound.sent) + len(outbound.received) for outbound in context.requests)
+        self._budgets[is_outlier] -= 1 + size // BYTES_PER_TOKEN
+        self._pending.append((time.time(), is_outlier, request, context, outcome))
+        if not self._has_pending.is_set():
+            self._has_pending.set()
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name="calls", daemon=True)
                 self._thread.start()
 
     def flush(self) -> None:
-        """Write the calls that wait, as compressed JSON."""
+        """Write the pending records as compressed JSON."""
         with self._lock:
-            self._something.clear()
-            waiting, self._waiting = self._waiting, []
-            if not waiting:
+            self._has_pending.clear()
+            pending, self._pending = self._pending, []
+            if not pending:
                 return
-            import zlib  # not loaded before the first answer
+            import zlib  # Imported lazily, after the first response.
 
-            told = {"mask": self._keeping.mask, "calls": [self._told(*one) for one in waiting]}
-            text = base64.b64encode(zlib.compress(json.dumps(told, separators=(",", ":")).encode())).decode()
-            for at in range(0, len(text), PIECE_CHARACTERS):
-                piece, goes_on = text[at : at + PIECE_CHARACTERS], at + PIECE_CHARACTERS < len(text)
-                logs.output.write_later(_LINE % (piece + "…" * goes_on))
+            batch = {"mask": self._settings.mask, "calls": [self._build_record(*entry) for entry in pending]}
+            text = base64.b64encode(zlib.compress(json.dumps(batch, separators=(",", ":")).encode())).decode()
+            for offset in range(0, len(text), CHUNK_CHARACTERS):
+                chunk, has_more = (
+                    text[offset : offset + CHUNK_CHARACTERS],
+                    offset + CHUNK_CHARACTERS < len(text),
+                )
+                logs.output.write_later(_LINE % (chunk + "…" * has_more))
 
-    def _stands_out(self, data: Any, outcome: Outcome) -> bool:
-        """Whether a call has failed, took twice as long as others, or has data or an answer of a new form."""
+    def _is_outlier(self, data: Any, outcome: Outcome) -> bool:
+        """Whether an invocation failed, was twice as slow as others, or has a new data or result shape."""
         if outcome.failure or outcome.duration_seconds > 2 * self._slowest:
             self._slowest = max(self._slowest, outcome.duration_seconds)
             return True
-        self._turn += 1
-        if self._turn % LOOKED_AT or len(self._forms) >= MAX_FORMS:
+        self._count += 1
+        if self._count % SHAPE_SAMPLING_INTERVAL or len(self._shapes) >= MAX_SHAPES:
             return False
-        kinds = tuple((key, type(each)) for key, each in data.items()) if type(data) is dict else type(data)
-        known = len(self._forms)
-        self._forms.add(hash((kinds, len(outcome.result or "").bit_length())))
-        return len(self._forms) > known
+        shape = tuple((key, type(value)) for key, value in data.items()) if type(data) is dict else type(data)
+        shape_count = len(self._shapes)
+        self._shapes.add(hash((shape, len(outcome.result or "").bit_length())))
+        return len(self._shapes) > shape_count
 
     def _refill(self) -> None:
         now = time.monotonic()
-        came, self._filled = (now - self._filled) / REFILL_SECONDS, now
-        self._budgets = [min(USUAL, self._budgets[0] + came), min(ODD, self._budgets[1] + came)]
+        tokens, self._refilled_at = (now - self._refilled_at) / REFILL_SECONDS, now
+        self._budgets = [
+            min(NORMAL_BUDGET, self._budgets[0] + tokens),
+            min(OUTLIER_BUDGET, self._budgets[1] + tokens),
+        ]
         self._slowest *= 0.9
 
     def _run(self) -> None:
-        while self._something.wait():
-            time.sleep(WAIT_SECONDS)
+        while self._has_pending.wait():
+            time.sleep(BATCH_SECONDS)
             self.flush()
 
-    def _told(self, at: float, is_odd: bool, request: Request, context: Context, outcome: Outcome) -> Any:
-        """Return a call as it is kept: its request can be sent again as it came."""
+    def _build_record(
+        self, timestamp: float, is_outlier: bool, request: Request, context: Context, outcome: Outcome
+    ) -> Any:
+        """Return an invocation's record, from which its request can be replayed."""
         event, failure = context.event, outcome.failure
-        call: dict[str, Any] = {
-            "at": round(at * 1000),
+        record: dict[str, Any] = {
+            "at": round(timestamp * 1000),
             "id": context.invocation_id,
             "ms": round(outcome.duration_seconds * 1000, 3),
-            "odd": is_odd,
+            "odd": is_outlier,
             "event": {"id": event.id, "source": event.source, "type": event.type},
             "subject": event.subject or "",
             "headers": {name: text for name, text in request.headers.items() if name.startswith(_HEADERS)},
         }
         if len(request.body) <= MAX_BYTES:
-            call["body"] = content_of(request.body)
+            record["body"] = encode_body(request.body)
         if failure:
-            call["error"] = {"code": failure.code, "message": failure.message}
+            record["error"] = {"code": failure.code, "message": failure.message}
         elif len(outcome.result or "") <= MAX_BYTES:
-            call["answer"] = outcome.result or "null"
+            record["answer"] = outcome.result or "null"
         if context.requests:
-            call["requests"] = [one.told() for one in context.requests]
-        if not (self._keeping.mask or self._keeping.secrets):
-            return call
-        from .masks import masked  # not loaded for nothing
+            record["requests"] = [outbound.as_record() for outbound in context.requests]
+        if not (self._settings.mask or self._settings.secrets):
+            return record
+        from .masks import mask_invocation  # Imported lazily.
 
-        return masked(call, self._keeping.mask, self._keeping.secrets)
+        return mask_invocation(record, self._settings.mask, self._settings.secrets)
 
 
-def content_of(body: bytes) -> str | dict[str, str]:
-    """Return a body as JSON can hold it."""
+def encode_body(body: bytes) -> str | dict[str, str]:
+    """Return a body in a JSON-compatible form."""
     try:
         return body.decode()
     except UnicodeDecodeError:

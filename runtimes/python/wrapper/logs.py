@@ -1,8 +1,8 @@
-"""Structured logs on standard output: one JSON object a line, with the ids of the call that it belongs to.
+"""Structured logs on standard output: one JSON object per line, with the invocation's IDs.
 
-Everything that goes through `logging`, the parser's own loggers included, is written so, unless the parser
-configures `logging` anew: then only `context.logger` and the wrapper go on. What a parser prints stays as it
-is, on lines of its own.
+This applies to everything that goes through `logging`, including the function's own loggers. If the function
+reconfigures `logging`, it applies only to `context.logger` and the wrapper. Printed output is passed through
+unchanged, on its own lines.
 """
 
 import atexit
@@ -27,17 +27,17 @@ from .settings import Settings
 
 FLUSH_SECONDS = 0.02
 
-_TRACED = ("trace_id", "span_id", "trace_flags")
-"""Fields of lines that belong to a call, if that has a trace."""
+_TRACE_FIELDS = ("trace_id", "span_id", "trace_flags")
+"""Fields that are added if the invocation has a trace."""
 _TOKEN = re.compile(r"(CheckpointToken\W{1,12})[\w%+/=]{40,}")
-"""Whoever reads it could write into the durable run; errors of AWS's SDK have it in URLs."""
+"""A checkpoint token allows writes to its durable run. AWS SDK errors include it in URLs."""
 _log = logging.getLogger("wrapper")
-_handled = ""
-"""The fields that are the same in the line of every successful call, as JSON."""
+_success_fields = ""
+"""The constant fields of every successful invocation's line, as JSON."""
 
 
 class JsonFormatter(logging.Formatter):
-    """Turns a record into one line; values of `extra` become fields, with `_` behind a name that is taken."""
+    """Formats a record as one line. `extra` values become fields; a reserved name gets a `_` suffix."""
 
     def __init__(self, fixed: Mapping[str, Any]) -> None:
         super().__init__()
@@ -53,84 +53,83 @@ class JsonFormatter(logging.Formatter):
             **self._fixed,
         }
         extra = own_loggers.extra_of(record)
-        context = _call()
+        context = _current_invocation()
         if context is not None:
-            fields |= _call_fields(context)
+            fields |= _invocation_fields(context)
             if record.name == "wrapper" and "duration_ms" in extra:
                 fields["invocation"]["duration_ms"] = extra.pop("duration_ms")
         if record.exc_info:
             fields["stack"] = self.formatException(record.exc_info)
         elif record.stack_info:
             fields["stack"] = record.stack_info
-        taken = (*fields, *_TRACED) if context else fields
+        reserved = (*fields, *_TRACE_FIELDS) if context else fields
         for name, value in extra.items():
-            fields[f"{name}_" if name in taken else name] = value
+            fields[f"{name}_" if name in reserved else name] = value
         line = _dump(fields)
         return _TOKEN.sub(r"\1hidden", line) if "CheckpointToken" in line else line
 
 
-class Output:
-    """Standard output by whole lines, so that those of different threads, and prints, never mix.
+class LineWriter:
+    """Writes whole lines to standard output, so that threads and prints never interleave.
 
-    Lines that tell nothing unexpected wait there for others, for FLUSH_SECONDS at most: a system call for
-    each would cost a call as much as half of all else that the wrapper does. A process that is killed may
-    lose them.
+    Routine lines are buffered for at most FLUSH_SECONDS, because a system call for each would add half to the
+    wrapper's overhead. A killed process may lose them.
     """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._waiting: collections.deque[str] = collections.deque()
-        self._something = threading.Event()
+        self._pending: collections.deque[str] = collections.deque()
+        self._has_pending = threading.Event()
         self._flusher: threading.Thread | None = None
 
     def write_later(self, line: str) -> None:
-        """Let a line wait for others."""
-        self._waiting.append(line)
-        if self._something.is_set():
+        """Buffer a line."""
+        self._pending.append(line)
+        if self._has_pending.is_set():
             return
-        self._something.set()
+        self._has_pending.set()
         if self._flusher is None:
             self._flusher = threading.Thread(target=self._flush_forever, name="logs", daemon=True)
             self._flusher.start()
 
     def write(self, line: str) -> None:
-        """Write what waits, and then this line."""
-        self._waiting.append(line)
+        """Write the buffered lines, and then this line."""
+        self._pending.append(line)
         self.flush()
 
     def flush(self) -> None:
-        """Write what waits. Raises OSError when the output is closed."""
+        """Write the buffered lines. Raises OSError if the output is closed."""
         with self._lock:
-            self._something.clear()
-            lines = [self._waiting.popleft() for _ in range(len(self._waiting))]
+            self._has_pending.clear()
+            lines = [self._pending.popleft() for _ in range(len(self._pending))]
             data = "".join(lines).encode("utf-8", "backslashreplace")
             while data:
                 data = data[os.write(1, data) :]
 
     def _flush_forever(self) -> None:
-        while self._something.wait():
+        while self._has_pending.wait():
             time.sleep(FLUSH_SECONDS)
-            with contextlib.suppress(OSError):  # a closed output is no reason to fail a call
+            with contextlib.suppress(OSError):  # A closed output must not fail an invocation.
                 self.flush()
 
 
-output = Output()
+output = LineWriter()
 
 
-def _begin_anew() -> None:
-    """Leave the waiting lines to the process that was forked; its lock may be held for ever here."""
+def _reset_after_fork() -> None:
+    """Replace the writer in a forked child. The parent flushes its lines, and may hold its lock."""
     global output
-    output = Output()
+    output = LineWriter()
 
 
-os.register_at_fork(after_in_child=_begin_anew)
+os.register_at_fork(after_in_child=_reset_after_fork)
 
 
 class LineHandler(logging.Handler):
-    """Writes each record as a line, at once."""
+    """Writes each record immediately, as one line."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write the record; a closed or full output is no reason to fail a call."""
+        """Write the record. A closed or full output must not fail an invocation."""
         try:
             output.write(self.format(record) + "\n")
         except Exception:
@@ -138,83 +137,85 @@ class LineHandler(logging.Handler):
 
 
 def configure(settings: Settings) -> None:
-    """Send all logging to standard output, from the configured level on; let prints go out by lines."""
-    global _handled
+    """Send all logging at the configured level to standard output, and line-buffer prints."""
+    global _success_fields
     service = {"name": settings.function_name, "namespace": settings.function_namespace}
     fixed = {"service": service, "third_party_id": settings.third_party_id, "parser_id": settings.parser_id}
-    _handled = _dump({"message": "the event was handled", "logger": "wrapper", **fixed})[1:-1]
+    _success_fields = _dump({"message": "the event was handled", "logger": "wrapper", **fixed})[1:-1]
     handler = LineHandler()
     handler.setFormatter(JsonFormatter(fixed))
     logging.raiseExceptions = False
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(settings.log_level.upper())
-    own_loggers.keep(handler, root.level)
+    own_loggers.protect(handler, root.level)
     atexit.register(flush)
     if hasattr(sys.stdout, "reconfigure"):
         sys.stdout.reconfigure(line_buffering=True, write_through=False)
 
 
 def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | None = None) -> None:
-    """Log a call that succeeded, without a record: most calls have no other line. `http` is of a request."""
+    """Log a successful invocation, bypassing LogRecord for speed. `http` describes a request."""
     if not _log.isEnabledFor(logging.INFO):
         return
-    event, trace, more = context.event, context.trace, ""
+    event, trace, optional_fields = context.event, context.trace, ""
     if trace.trace_id:
-        more = f',"trace_id":"{trace.trace_id}","span_id":"{trace.span_id}","trace_flags":"{trace.flags}"'
+        optional_fields = (
+            f',"trace_id":"{trace.trace_id}","span_id":"{trace.span_id}","trace_flags":"{trace.flags}"'
+        )
     if http:
-        more += f',"http":{_dump(http)}'
+        optional_fields += f',"http":{_dump(http)}'
     output.write_later(
-        f'{{"timestamp":"{_timestamp(time.time())}","level":"info",{_handled},'
+        f'{{"timestamp":"{_timestamp(time.time())}","level":"info",{_success_fields},'
         f'"correlation_id":{quoted(context.correlation_id)},'
         f'"invocation":{{"id":{quoted(context.invocation_id)},'
         f'"cold_start":{"true" if context.cold_start else "false"},"duration_ms":{duration_ms}}},'
         f'"cloudevent":{{"id":{quoted(event.id)},"type":{quoted(event.type)},'
-        f'"source":{quoted(event.source)}}}{more}}}\n'
+        f'"source":{quoted(event.source)}}}{optional_fields}}}\n'
     )
 
 
 def log_failure(context: Context, **fields: Any) -> None:
-    """Log a call that failed."""
+    """Log a failed invocation."""
     token = current.set(context)
     _log.error("the event was not handled", extra=fields)
     current.reset(token)
 
 
-def log_late_error(call: Context | None, message: str, error: BaseException | None) -> None:
-    """Log an error in a thread or task that no code waits for, with the call that started it."""
-    token = current.set(call)
+def log_background_error(invocation: Context | None, message: str, error: BaseException | None) -> None:
+    """Log an unhandled error of a thread or task, with the invocation that started it."""
+    token = current.set(invocation)
     _log.error("a background task of an invocation failed", exc_info=error, extra={"what": message})
     current.reset(token)
 
 
-def watch_threads() -> None:
-    """Let threads know the call that started them, and log their errors."""
+def instrument_threads() -> None:
+    """Make threads record the invocation that started them, and log their errors."""
     start = threading.Thread.start
 
-    def started(thread: threading.Thread) -> None:
-        thread.call = _call()  # type: ignore[attr-defined]
+    def start_with_context(thread: threading.Thread) -> None:
+        thread.call = _current_invocation()  # type: ignore[attr-defined]
         if pools := sys.modules.get("concurrent.futures.thread"):
-            _watch_pools(pools)
+            _instrument_pools(pools)
         start(thread)
 
-    def failed(told: threading.ExceptHookArgs) -> None:
-        if not isinstance(told.exc_value, SystemExit):
-            name = told.thread.name if told.thread else "a thread"
-            log_late_error(getattr(told.thread, "call", None), name, told.exc_value)
+    def log_thread_error(details: threading.ExceptHookArgs) -> None:
+        if not isinstance(details.exc_value, SystemExit):
+            name = details.thread.name if details.thread else "a thread"
+            log_background_error(getattr(details.thread, "call", None), name, details.exc_value)
 
-    threading.Thread.start = started  # type: ignore[method-assign, assignment]
-    threading.excepthook = failed
+    threading.Thread.start = start_with_context  # type: ignore[method-assign, assignment]
+    threading.excepthook = log_thread_error
 
 
 @functools.cache
-def _watch_pools(pools: Any) -> None:
-    """Let the work of pools know the call that it is for: their threads were started by earlier ones."""
+def _instrument_pools(pools: Any) -> None:
+    """Make pool work items record their invocation, because pool threads outlive invocations."""
 
     class WorkItem(pools._WorkItem):  # type: ignore[misc]
         def __init__(self, *values: Any) -> None:
             super().__init__(*values)
-            self._call = _call()
+            self._call = _current_invocation()
 
         def run(self, *values: Any) -> None:
             token = current.set(self._call)
@@ -224,13 +225,13 @@ def _watch_pools(pools: Any) -> None:
     pools._WorkItem = WorkItem
 
 
-def _call() -> Context | None:
-    """Return the call that the running code belongs to, or that has started its thread."""
+def _current_invocation() -> Context | None:
+    """Return the invocation of the running code, or the one that started its thread."""
     return current.get() or getattr(threading.current_thread(), "call", None)
 
 
 def flush() -> None:
-    """Write what waits."""
+    """Write the buffered lines."""
     with contextlib.suppress(OSError):
         output.flush()
 
@@ -238,43 +239,43 @@ def flush() -> None:
 def _message(record: logging.LogRecord) -> str:
     try:
         return record.getMessage()
-    except Exception:  # the arguments do not fit, or are no texts
-        return f"{_text(record.msg)} {_text(record.args)}"
+    except Exception:  # The arguments do not match the format, or cannot be converted to strings.
+        return f"{_safe_str(record.msg)} {_safe_str(record.args)}"
 
 
 def _dump(fields: Mapping[str, Any]) -> str:
     try:
         return _JSON.encode(fields)
     except (TypeError, ValueError, RecursionError):
-        return _JSON.encode(_plain(fields, ()))
+        return _JSON.encode(_make_serializable(fields, ()))
 
 
-def _plain(value: Any, within: tuple[int, ...]) -> Any:
-    """Return a value without what JSON does not have: other keys than texts, circles, NaN."""
+def _make_serializable(value: Any, ancestors: tuple[int, ...]) -> Any:
+    """Replace what JSON cannot represent: non-string keys, cycles and NaN."""
     if isinstance(value, float) and not math.isfinite(value):
         return str(value)
     if not isinstance(value, dict | list | tuple):
         return value
-    if id(value) in within or len(within) == _DEEPEST:
+    if id(value) in ancestors or len(ancestors) == _MAX_DEPTH:
         return "…"
-    within = (*within, id(value))
+    ancestors = (*ancestors, id(value))
     if isinstance(value, dict):
-        return {_text(key): _plain(each, within) for key, each in value.items()}
-    return [_plain(each, within) for each in value]
+        return {_safe_str(key): _make_serializable(item, ancestors) for key, item in value.items()}
+    return [_make_serializable(item, ancestors) for item in value]
 
 
-def _text(value: Any) -> str:
+def _safe_str(value: Any) -> str:
     try:
         return value.isoformat() if hasattr(value, "isoformat") else str(value) or repr(value)
-    except Exception:  # whatever a class of the parser does there
+    except Exception:  # The function's classes can raise anything.
         return f"<{type(value).__name__}>"
 
 
-_JSON = json.JSONEncoder(default=_text, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-_DEEPEST = 50
+_JSON = json.JSONEncoder(default=_safe_str, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+_MAX_DEPTH = 50
 
 
-def _call_fields(context: Context) -> dict[str, Any]:
+def _invocation_fields(context: Context) -> dict[str, Any]:
     event, trace = context.event, context.trace
     fields: dict[str, Any] = {
         "correlation_id": context.correlation_id,
@@ -282,14 +283,14 @@ def _call_fields(context: Context) -> dict[str, Any]:
         "cloudevent": {"id": event.id, "type": event.type, "source": event.source},
     }
     if trace.trace_id:
-        fields |= zip(_TRACED, (trace.trace_id, trace.span_id, trace.flags), strict=True)
+        fields |= zip(_TRACE_FIELDS, (trace.trace_id, trace.span_id, trace.flags), strict=True)
     return fields
 
 
 def _timestamp(seconds: float) -> str:
-    return f"{_second(int(seconds))}.{int(seconds % 1 * 1000):03d}Z"
+    return f"{_format_seconds(int(seconds))}.{int(seconds % 1 * 1000):03d}Z"
 
 
 @functools.lru_cache(maxsize=4)
-def _second(seconds: int) -> str:
+def _format_seconds(seconds: int) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))

@@ -1,9 +1,8 @@
-"""Find the handler and serve it.
+"""Loads the handler and serves it.
 
-Exit status: 0 after SIGTERM when every request in flight was answered; 78 when the function cannot be
-started and never will be, such as for a missing package; 1 when it may be the next time, a handler got
-stuck, or requests were still in flight at the end of the drain time. The last log line says why it cannot be
-started.
+The exit status is 0 after SIGTERM if every in-flight request was completed. It is 78 for a permanent startup
+failure, such as a missing package. It is 1 for a temporary startup failure, a stuck handler, or requests
+still in flight after the drain time. The last log line explains a startup failure.
 """
 
 import logging
@@ -15,35 +14,36 @@ from typing import TYPE_CHECKING
 
 from . import handlers, logs, shutdown
 from .http11 import Request, Response
-from .kept_calls import KeptCalls, keeping_from
+from .kept_calls import InvocationRecorder, read_recording_settings
 from .main_thread import MainThread
 from .public_requests import Guard
 from .routes import App
 from .server import Connection, Limits, Server
-from .settings import InvalidSettings, Settings, sends_spans, settings_from
+from .settings import InvalidSettings, Settings, is_tracing_enabled, settings_from
 
 if TYPE_CHECKING:
-    from .durable_calls import Platform, Replays
-    from .outgoing_requests import Replayed
+    from .durable_calls import InvocationVerifier, LocalReplayVerifier
+    from .outgoing_requests import RequestReplayer
     from .tracing import Tracer
 
-NEVER_STARTS = 78
-"""EX_CONFIG of sysexits.h. The platform gives such a revision up without waiting for more restarts."""
+EXIT_PERMANENT_FAILURE = 78
+"""EX_CONFIG of sysexits.h. The platform fails such a revision without waiting for more restarts."""
 
 _log = logging.getLogger("wrapper")
 
 
 def main() -> int:
     """Run the function until a signal stops it; return the exit status."""
-    signal.signal(signal.SIGTERM, shutdown.leave)
-    own = os.path.dirname(os.path.abspath(__file__))
-    code = _function_folder(os.path.join(os.path.dirname(own), "code"))
+    signal.signal(signal.SIGTERM, shutdown.exit_immediately)
+    wrapper_folder = os.path.dirname(os.path.abspath(__file__))
+    code = _function_folder(os.path.join(os.path.dirname(wrapper_folder), "code"))
     try:
         settings = settings_from(os.environ)
         logs.configure(settings)
-        logs.watch_threads()
-        kept, replayed = _kept(settings), _replayed()  # before the function's code makes a connection
-        _settle(own, code)
+        logs.instrument_threads()
+        # These must be set up before the function's code opens a connection.
+        recorder, replayer = _create_recorder(settings), _create_replayer()
+        _enter_project(wrapper_folder, code)
         handler = _load(settings, code)
         if settings.durable != "false":
             from .durable_checks import DurableHandler
@@ -53,12 +53,12 @@ def main() -> int:
             from .mixed_events import MixedHandler
 
             handler = MixedHandler(*handler)
-        return _serve(settings, handler, kept, replayed)
+        return _serve(settings, handler, recorder, replayer)
     except (InvalidSettings, handlers.HandlerError) as error:
-        _fail(str(error), error)
-        return 1 if _may_pass(error.__cause__) else NEVER_STARTS
+        _log_startup_failure(str(error), error)
+        return 1 if _is_temporary(error.__cause__) else EXIT_PERMANENT_FAILURE
     except OSError as error:
-        _fail(f"cannot listen on the port: {error}", error)
+        _log_startup_failure(f"cannot listen on the port: {error}", error)
     return 1
 
 
@@ -66,23 +66,23 @@ def _load(settings: Settings, code: str) -> handlers.Handler:
     if not settings.web:
         return handlers.load(settings.handler, code)
     if settings.handler == "Procfile":
-        from .own_server import started
+        from .own_server import start_server
 
-        return started(settings)
-    from .applications import fitted  # not loaded for nothing
+        return start_server(settings)
+    from .applications import adapt_application  # Imported lazily.
 
-    return handlers.load(settings.handler, code, fitted)
+    return handlers.load(settings.handler, code, adapt_application)
 
 
-def _may_pass(cause: BaseException | None) -> bool:
-    """Return whether the next start may work: whatever else the parser's own code raises may pass."""
+def _is_temporary(cause: BaseException | None) -> bool:
+    """Return whether the next start may succeed. Most errors of the function's code may be temporary."""
     if isinstance(cause, SyntaxError):
-        return str(cause.filename).startswith("<")  # in a text that was evaluated, which is data
+        return str(cause.filename).startswith("<")  # A syntax error in an evaluated string depends on data.
     return isinstance(cause, Exception) and not isinstance(cause, ImportError)
 
 
 def _function_folder(code: str) -> str:
-    """Return the function's folder: in the code of a monorepo a file names it."""
+    """Return the function's folder. In a monorepo, a marker file names it."""
     try:
         with open(os.path.join(code, ".funcfolder"), encoding="utf-8") as file:
             return os.path.join(code, file.read().strip())
@@ -90,12 +90,12 @@ def _function_folder(code: str) -> str:
         return code
 
 
-def _settle(own: str, code: str) -> None:
-    """Make it as it is for `python parser.py` in the project's folder, with its environment activated."""
-    ours, source = {own, os.path.dirname(own)}, os.path.join(code, "src")
-    others = [path for path in sys.path if os.path.abspath(path) not in ours]
-    # Last: where a package is installed as well, it may have been compiled.
-    sys.path[:] = [code, *others, *([source] if os.path.isdir(source) else [])]
+def _enter_project(wrapper_folder: str, code: str) -> None:
+    """Set up the process as for `python parser.py` in the project's folder and environment."""
+    wrapper_paths, source = {wrapper_folder, os.path.dirname(wrapper_folder)}, os.path.join(code, "src")
+    other_paths = [path for path in sys.path if os.path.abspath(path) not in wrapper_paths]
+    # `src` comes last, because an installed copy of the package may include compiled parts.
+    sys.path[:] = [code, *other_paths, *([source] if os.path.isdir(source) else [])]
     os.chdir(code)
     if sys.prefix != sys.base_prefix:
         os.environ["VIRTUAL_ENV"] = sys.prefix
@@ -103,13 +103,16 @@ def _settle(own: str, code: str) -> None:
 
 
 def _serve(
-    settings: Settings, handler: handlers.Handler, kept: KeptCalls | None, replayed: "Replayed | None"
+    settings: Settings,
+    handler: handlers.Handler,
+    recorder: InvocationRecorder | None,
+    replayer: "RequestReplayer | None",
 ) -> int:
-    tracer = _tracer(settings) if sends_spans(os.environ) else None
+    tracer = _create_tracer(settings) if is_tracing_enabled(os.environ) else None
     main_thread = MainThread()
     routes, is_application = App, False
     if settings.web:
-        from .applications import Application  # not loaded for nothing
+        from .applications import Application  # Imported lazily.
         from .web_routes import WebApp
 
         routes, is_application = WebApp, isinstance(handler, Application)
@@ -120,16 +123,19 @@ def _serve(
         on_stuck=lambda: server.stop(),
         tracer=tracer,
         main_thread=main_thread,
-        platform=_platform(settings),
-        kept=kept,
-        web=None if settings.web or settings.durable != "false" else _answer_request,
+        platform=_create_verifier(settings),
+        kept=recorder,
+        web=None if settings.web or settings.durable != "false" else _handle_web_request,
     )
-    app.begin()
+    app.startup()
     limits = Limits(max_body_bytes=settings.max_body_bytes)
-    served = replayed.around(app) if replayed else app
-    server = Server(served, host=settings.host, port=settings.port, limits=limits, admit=guard.admit)
-    own = {number: shutdown.own_handler(number) for number in (signal.SIGTERM, signal.SIGINT)}
-    server.stop_on(own)
+    served_app = replayer.wrap(app) if replayer else app
+    server = Server(served_app, host=settings.host, port=settings.port, limits=limits, admit=guard.admit)
+    function_handlers = {
+        signal_number: shutdown.original_handler(signal_number)
+        for signal_number in (signal.SIGTERM, signal.SIGINT)
+    }
+    server.stop_on(function_handlers)
     app.metrics.ready(_age_seconds())
     _log.info(
         "ready",
@@ -137,59 +143,69 @@ def _serve(
     )
 
     def serve() -> int:
-        app.watch()
+        app.start_watchers()
         server.serve()
-        return shutdown.finish(app, server, tracer, settings.drain_seconds)
+        return shutdown.drain(app, server, tracer, settings.drain_seconds)
 
     status = main_thread.serve(serve)
     if server.stopped_by:
-        shutdown.hand_on(server.stopped_by, own[signal.Signals(server.stopped_by)])
+        shutdown.call_function_handler(
+            server.stopped_by, function_handlers[signal.Signals(server.stopped_by)]
+        )
     return status
 
 
-def _answer_request(app: App, request: Request, connection: Connection) -> Response | None:
-    from .web_routes import answer  # not loaded for nothing
+def _handle_web_request(app: App, request: Request, connection: Connection) -> Response | None:
+    from .web_routes import handle_web_request  # Imported lazily.
 
-    return answer(app, request, connection)
+    return handle_web_request(app, request, connection)
 
 
-def _kept(settings: Settings) -> KeptCalls | None:
-    """Return what keeps calls. Runs have their journal, and requests of the web hold cookies and keys."""
-    keeping = keeping_from(os.environ)
-    if keeping is None or settings.web or settings.durable != "false":
+def _create_recorder(settings: Settings) -> InvocationRecorder | None:
+    """Return the invocation recorder, if enabled.
+
+    Durable runs have their journal instead. HTTP requests are not recorded, because they contain cookies and
+    keys.
+    """
+    recording = read_recording_settings(os.environ)
+    if recording is None or settings.web or settings.durable != "false":
         return None
-    if keeping.requests:
-        from .outgoing_requests import keep  # http.client is worth 10 ms of a cold start
+    if recording.requests:
+        from .outgoing_requests import (
+            start_recording,  # Imported lazily: http.client adds 10 ms to a cold start.
+        )
 
-        keep()
-    return KeptCalls(keeping)
+        start_recording()
+    return InvocationRecorder(recording)
 
 
-def _replayed() -> "Replayed | None":
+def _create_replayer() -> "RequestReplayer | None":
     if not (path := os.environ.get("KNATIVE_LAMBDA_TRIAL")):
         return None
-    from .outgoing_requests import Replayed
+    from .outgoing_requests import RequestReplayer
 
-    return Replayed(path)
+    return RequestReplayer(path)
 
 
-def _tracer(settings: Settings) -> "Tracer | None":
-    from . import tracing  # not loaded for nothing
+def _create_tracer(settings: Settings) -> "Tracer | None":
+    from . import tracing  # Imported lazily.
 
     return tracing.create(os.environ, settings)
 
 
-def _platform(settings: Settings) -> "Platform | Replays | None":
+def _create_verifier(settings: Settings) -> "InvocationVerifier | LocalReplayVerifier | None":
     if settings.durable == "false":
         return None
-    from .durable_calls import Platform, Replays  # not loaded for nothing
+    from .durable_calls import InvocationVerifier, LocalReplayVerifier  # Imported lazily.
 
     return (
-        Replays() if settings.durable == "replays" else Platform(settings.durable_url, settings.function_name)
+        LocalReplayVerifier()
+        if settings.durable == "replays"
+        else InvocationVerifier(settings.durable_url, settings.function_name)
     )
 
 
-def _fail(message: str, error: BaseException) -> None:
+def _log_startup_failure(message: str, error: BaseException) -> None:
     if not logging.getLogger().handlers:
         logs.configure(Settings(function_name="", function_namespace=""))
     cause = error.__cause__
@@ -199,7 +215,7 @@ def _fail(message: str, error: BaseException) -> None:
 
 
 def _age_seconds() -> float:
-    """Return the age of this process, to 10 ms; 0 where the system does not tell."""
+    """Return the age of this process, accurate to 10 ms; 0 if it is unavailable."""
     try:
         with open("/proc/self/stat", "rb") as file:
             started = int(file.read().rpartition(b")")[2].split()[19]) / os.sysconf("SC_CLK_TCK")
@@ -209,5 +225,5 @@ def _age_seconds() -> float:
 
 
 def run() -> None:
-    """Run the function, and end the process even when the parser's own threads do not want to end."""
-    shutdown.end(main())
+    """Run the function, and exit even if its own threads are still running."""
+    shutdown.exit_process(main())

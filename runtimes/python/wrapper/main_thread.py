@@ -1,7 +1,7 @@
-"""Calls in the main thread, where the parser's module was imported: for functions with one call at a time.
+"""Runs invocations in the main thread, for functions with a concurrency of 1.
 
-Signals, alarms, event loops and SQLite connections then work as in a program of one's own. Handing a call
-over costs half as much as all else that the wrapper does for it, so other functions do without.
+The function's module was imported there, so signals, alarms, event loops and SQLite connections work as in a
+standalone program. The handoff adds half to the wrapper's overhead, so other functions do not use it.
 """
 
 import collections
@@ -11,16 +11,19 @@ from collections.abc import Callable
 
 from . import logs
 
-END_SECONDS = 1.0
-"""How long a call may go on after its caller has gone."""
+EXIT_GRACE_SECONDS = 1.0
+"""How long an invocation may continue after the server has stopped."""
 
-SIGNAL_SECONDS = 0.5
-"""How late a handler of a signal may run. Python calls it when the main thread wakes up, which a signal does
-not see to if another thread gets it, or just before the main thread falls asleep."""
+SIGNAL_POLL_SECONDS = 0.5
+"""Maximum delay of a signal handler.
+
+Python runs it when the main thread wakes up. A signal does not wake that thread if another thread receives
+it, or if it arrives just before the thread sleeps.
+"""
 
 
 class MainThread:
-    """Runs functions of other threads, one after the other."""
+    """Runs other threads' functions in the main thread, one at a time."""
 
     def __init__(self) -> None:
         self._calls: collections.deque[tuple[Callable[[], None], threading.Lock] | None] = collections.deque()
@@ -37,28 +40,28 @@ class MainThread:
         self._calls.append(call)
         self._waiting.release()
 
-    def serve(self, beside: Callable[[], int]) -> int:
-        """Run functions while `beside` runs in another thread; return what that returns."""
-        free = threading.Event()
+    def serve(self, background: Callable[[], int]) -> int:
+        """Run functions while `background` runs in another thread, and return its result."""
+        is_idle = threading.Event()
         status = 1
 
-        def run_beside() -> None:
+        def run_background() -> None:
             nonlocal status
-            status = beside()
+            status = background()
             self._put(None)
-            if not free.wait(END_SECONDS):
+            if not is_idle.wait(EXIT_GRACE_SECONDS):
                 logs.flush()
                 os._exit(status or 1)
 
-        threading.Thread(target=run_beside, name="server", daemon=True).start()
+        threading.Thread(target=run_background, name="server", daemon=True).start()
         while self._serve_next():
             pass
-        free.set()
+        is_idle.set()
         return status
 
     def _serve_next(self) -> bool:
         try:
-            while not self._waiting.acquire(timeout=SIGNAL_SECONDS):
+            while not self._waiting.acquire(timeout=SIGNAL_POLL_SECONDS):
                 pass
             call = self._calls.popleft()
             if call is None:
@@ -68,6 +71,6 @@ class MainThread:
                 function()
             finally:
                 ended.release()
-        except BaseException as error:  # of a signal's handler, which may come at any moment
-            logs.log_late_error(None, "a signal handler", error)
+        except BaseException as error:  # A signal handler can raise at any time.
+            logs.log_background_error(None, "a signal handler", error)
         return True

@@ -15,36 +15,38 @@ from urllib.parse import quote
 from .text_search import Replacer
 
 MASKED = "masked"
-"""Stands for a string. In a replay test the variables from Secrets have it, too."""
-_SHORTEST = 4
-"""Shorter strings are parts of too many others to be looked for."""
+"""Replaces a masked string. In a replay test, variables from Secrets also have this value."""
+_MIN_SEARCH_LENGTH = 4
+"""Shorter strings are too common as substrings to be searched for."""
 _MAX_NESTING = 4
 """Levels of JSON inside strings. Each level doubles the escapes, so deeper strings are masked whole."""
 _PARAMETER = re.compile(r"(^|[?&])([\w.-]+)=([^&]*)")
 _ENCODED = "data_base64"
 
 
-def masked(call: dict[str, Any], names: Collection[str], secrets: Iterable[str]) -> dict[str, Any]:
-    """Return a call without these fields' values and these strings. With names, only JSON bodies are kept."""
-    requests = call.get("requests", ())
-    texts = [(call, "subject", "subject")] if call["subject"] else []
-    texts += [(call["headers"], name, name.removeprefix("ce-")) for name in call["headers"]]
-    texts += [(call["error"], "message", "")] if "error" in call else []
+def mask_invocation(
+    invocation: dict[str, Any], names: Collection[str], secrets: Iterable[str]
+) -> dict[str, Any]:
+    """Mask these fields and strings in an invocation. With `names`, only JSON bodies are kept."""
+    requests = invocation.get("requests", ())
+    texts = [(invocation, "subject", "subject")] if invocation["subject"] else []
+    texts += [(invocation["headers"], name, name.removeprefix("ce-")) for name in invocation["headers"]]
+    texts += [(invocation["error"], "message", "")] if "error" in invocation else []
     texts += [(request, key, "") for request in requests for key in ("url", "body")]
-    bodies = [(call, "body"), (call, "answer"), *((request, "answer") for request in requests)]
-    bodies = [(holder, key) for holder, key in bodies if holder.get(key)]
+    bodies = [(invocation, "body"), (invocation, "answer"), *((request, "answer") for request in requests)]
+    bodies = [(container, key) for container, key in bodies if container.get(key)]
 
     mask = _Mask(names, secrets)
-    for holder, key, name in texts:
-        mask.collect(holder[key], hides=mask.hides(name))
-    for holder, key in bodies:
+    for container, key, name in texts:
+        mask.collect(container[key], hides=mask.hides(name))
+    for container, key in bodies:
         with contextlib.suppress(ValueError, TypeError, RecursionError):
-            mask.collect(json.loads(holder[key]))
-    for holder, key, name in texts:
-        holder[key] = mask.apply(holder[key], hides=mask.hides(name))
-    for holder, key in bodies:
-        mask.apply_to_body(holder, key)
-    return call
+            mask.collect(json.loads(container[key]))
+    for container, key, name in texts:
+        container[key] = mask.apply(container[key], hides=mask.hides(name))
+    for container, key in bodies:
+        mask.apply_to_body(container, key)
+    return invocation
 
 
 class _Mask:
@@ -69,24 +71,24 @@ class _Mask:
                 with contextlib.suppress(ValueError, RecursionError):
                     self.collect(json.loads(value), nesting=nesting + 1)
         elif isinstance(value, dict):
-            for key, each in value.items():
+            for key, item in value.items():
                 if hides or key.lower() in self._names:
-                    self.collect(each, hides=True)
-                elif type(each) is not str or each[:1] in "{[":  # most strings need no call
-                    self.collect(each, nesting=nesting)
+                    self.collect(item, hides=True)
+                elif type(item) is not str or item[:1] in "{[":  # Skip the recursive call for most strings.
+                    self.collect(item, nesting=nesting)
         elif isinstance(value, list):
-            for each in value:
-                self.collect(each, hides=hides, nesting=nesting)
+            for item in value:
+                self.collect(item, hides=hides, nesting=nesting)
 
-    def apply_to_body(self, holder: dict[str, Any], key: str) -> None:
-        """Mask a body in its place; remove one in which fields cannot be found."""
+    def apply_to_body(self, container: dict[str, Any], key: str) -> None:
+        """Mask a body in place. Remove it if its fields cannot be parsed."""
         try:
-            holder[key] = json.dumps(self.apply(json.loads(holder[key])), ensure_ascii=False)
+            container[key] = json.dumps(self.apply(json.loads(container[key])), ensure_ascii=False)
         except (ValueError, TypeError, RecursionError):
             if self._names:
-                del holder[key]
-            elif isinstance(holder[key], str):
-                holder[key] = self._replace(holder[key])
+                del container[key]
+            elif isinstance(container[key], str):
+                container[key] = self._replace(container[key])
 
     def apply(self, value: Any, *, hides: bool = False, nesting: int = 0) -> Any:
         """Return a value masked."""
@@ -106,17 +108,17 @@ class _Mask:
                 for key, masked_key in zip(keys, masked_keys, strict=True)
             }
         if isinstance(value, list):
-            return [self.apply(each, hides=hides, nesting=nesting) for each in value]
+            return [self.apply(item, hides=hides, nesting=nesting) for item in value]
         return 0 if hides and type(value) in (int, float) else value
 
     def _apply_to_json(self, text: str, nesting: int) -> str:
-        """Mask a string that may hold JSON, as the `body` of a response for a gateway does."""
-        if nesting == _MAX_NESTING or (len(text) >= _SHORTEST and text in self._values):
+        """Mask a string that may contain JSON, such as the `body` of a gateway response."""
+        if nesting == _MAX_NESTING or (len(text) >= _MIN_SEARCH_LENGTH and text in self._values):
             return MASKED
         try:
             inner = json.loads(text)
-            hidden = self.apply(inner, nesting=nesting + 1)
-            return text if hidden == inner else json.dumps(hidden, ensure_ascii=False)
+            masked_value = self.apply(inner, nesting=nesting + 1)
+            return text if masked_value == inner else json.dumps(masked_value, ensure_ascii=False)
         except ValueError:
             return self._replace(text)
         except RecursionError:
@@ -125,12 +127,12 @@ class _Mask:
     def _mask_keys(self, keys: tuple[str, ...]) -> list[str]:
         """Return an object's keys masked. Keys that would collide are numbered: masked, masked-2."""
         renamed = {key: new for key in keys if (new := self._replace(key)) != key and not self.hides(key)}
-        taken, counts = set(keys) - renamed.keys(), dict[str, int]()
+        used, counts = set(keys) - renamed.keys(), dict[str, int]()
         for key, base in renamed.items():
-            while renamed[key] in taken:
+            while renamed[key] in used:
                 counts[base] = counts.get(base, 1) + 1
                 renamed[key] = f"{base}-{counts[base]}"
-            taken.add(renamed[key])
+            used.add(renamed[key])
         return [renamed.get(key, key) for key in keys]
 
     def _replace(self, text: str) -> str:
@@ -139,12 +141,12 @@ class _Mask:
             text = self._replacer.replace(text)
         return _PARAMETER.sub(self._mask_parameter, text) if "=" in text else text
 
-    def _mask_parameter(self, found: re.Match[str]) -> str:
-        return f"{found[1]}{found[2]}={MASKED}" if self.hides(found[2]) else found[0]
+    def _mask_parameter(self, match: re.Match[str]) -> str:
+        return f"{match[1]}{match[2]}={MASKED}" if self.hides(match[2]) else match[0]
 
     @functools.cached_property
     def _searched(self) -> set[str]:
-        return {each for each in self._values - {MASKED} if len(each) >= _SHORTEST}
+        return {value for value in self._values - {MASKED} if len(value) >= _MIN_SEARCH_LENGTH}
 
     @functools.cached_property
     def _shortest(self) -> float:
@@ -152,6 +154,6 @@ class _Mask:
 
     @functools.cached_property
     def _replacer(self) -> Replacer:
-        in_urls = {quote(each, safe="", errors="replace") for each in self._searched}
-        in_forms = {each.replace("%20", "+") for each in in_urls}
+        in_urls = {quote(value, safe="", errors="replace") for value in self._searched}
+        in_forms = {value.replace("%20", "+") for value in in_urls}
         return Replacer(self._searched | in_urls | in_forms, MASKED)

@@ -1,7 +1,8 @@
-"""The function's metrics in Prometheus' text format and OpenMetrics; a library would be the only dependency.
+"""The function's metrics in the Prometheus text format and in OpenMetrics.
 
-OpenMetrics (https://prometheus.io/docs/specs/om/open_metrics_spec/) is what Prometheus asks for first. In it
-a bucket of durations shows the trace of its last call, if that had one that is sampled.
+They are written by hand, so that the wrapper has no dependencies. Prometheus prefers OpenMetrics
+(https://prometheus.io/docs/specs/om/open_metrics_spec/). In that format, each duration bucket has its last
+sampled trace as an exemplar.
 """
 
 import bisect
@@ -12,17 +13,17 @@ import time
 from collections.abc import Iterator, Sequence
 
 BUCKETS = (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
-"""Upper bounds in seconds, as the contract has them: 1 ms to 30 s."""
+"""Upper bounds of invocation durations, in seconds."""
 START_BUCKETS = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
-"""Upper bounds in seconds, for starts."""
+"""Upper bounds of startup durations, in seconds."""
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-OPEN_CONTENT_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
+OPENMETRICS_CONTENT_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 
 _PREFIX = "knative_lambda_function"
 
 
 class Metrics:
-    """Counts calls; safe from any thread."""
+    """Counts invocations. Thread-safe."""
 
     def __init__(self, function: str, namespace: str) -> None:
         self._labels = f'function="{_escape(function)}",namespace="{_escape(namespace)}"'
@@ -31,18 +32,18 @@ class Metrics:
         self._durations = {status: _Histogram(BUCKETS) for status in ("success", "error")}
         self._starts = {until: _Histogram(START_BUCKETS) for until in ("ready", "first_call")}
         self._in_flight = 0
-        self._started = self._asked = 0
+        self._started = self._started_at_last_check = 0
         self._cold_start_seconds = 0.0
         self._ready_at = time.monotonic()
 
     def ready(self, cold_start_seconds: float) -> None:
-        """Record how long the start took, from the process's birth until requests are served."""
+        """Record the time from process start to readiness."""
         self._cold_start_seconds = cold_start_seconds
         self._ready_at = time.monotonic()
         self._starts["ready"].add(cold_start_seconds)
 
     def begin(self) -> bool:
-        """Count a call in; True for the first one of this instance."""
+        """Record the start of an invocation. Return True for the instance's first one."""
         with self._lock:
             self._in_flight += 1
             self._started += 1
@@ -51,14 +52,17 @@ class Metrics:
             self._starts["first_call"].add(self._cold_start_seconds + time.monotonic() - self._ready_at)
             return True
 
-    def is_slow(self) -> bool:
-        """Return whether a call that runs had begun when this was asked before."""
+    def has_slow_invocation(self) -> bool:
+        """Return whether a running invocation had already started at the previous check."""
         with self._lock:
-            new, self._asked = self._started - self._asked, self._started
-            return self._in_flight > new
+            started_since, self._started_at_last_check = (
+                self._started - self._started_at_last_check,
+                self._started,
+            )
+            return self._in_flight > started_since
 
     def end(self, seconds: float, error_type: str | None, trace_id: str = "") -> None:
-        """Count a call out, with its error type or None for a success, and its trace if that is sampled."""
+        """Record the end of an invocation. `error_type` is None on success."""
         with self._lock:
             self._in_flight -= 1
             self._durations["success" if error_type is None else "error"].add(seconds, trace_id)
@@ -66,14 +70,14 @@ class Metrics:
             self.error(error_type)
 
     def error(self, error_type: str) -> None:
-        """Count an error of a request that never became a call, too."""
+        """Count an error, including that of a request that never reached the handler."""
         with self._lock:
             self._errors[error_type] = self._errors.get(error_type, 0) + 1
 
-    def text(self, *, open_metrics: bool = False) -> str:
+    def render(self, *, open_metrics: bool = False) -> str:
         """Return everything in Prometheus' text format or in OpenMetrics."""
         with self._lock:
-            page = _Page(self._labels, open_metrics)
+            page = _Exposition(self._labels, open_metrics)
             page.head("invocations_total", "counter", "Handler invocations by outcome.")
             for status, histogram in self._durations.items():
                 page.line("invocations_total", f'status="{status}"', sum(histogram.counts))
@@ -95,7 +99,7 @@ class Metrics:
 
 
 class _Histogram:
-    """Counts by bounds, the last of them infinite, and the trace that each bucket saw last."""
+    """Counts per bucket, with an infinite last bucket, and each bucket's latest trace."""
 
     def __init__(self, bounds: Sequence[float]) -> None:
         self.bounds = bounds
@@ -104,42 +108,42 @@ class _Histogram:
         self._exemplars: dict[int, tuple[str, float, float]] = {}
 
     def add(self, seconds: float, trace_id: str = "") -> None:
-        at = bisect.bisect_left(self.bounds, seconds)
-        self.counts[at] += 1
+        index = bisect.bisect_left(self.bounds, seconds)
+        self.counts[index] += 1
         self.seconds += seconds
         if trace_id:
-            self._exemplars[at] = (trace_id, seconds, time.time())
+            self._exemplars[index] = (trace_id, seconds, time.time())
 
     def buckets(self) -> Iterator[tuple[float, int, str]]:
-        """Yield upper bound, count up to it, and its exemplar or an empty text."""
+        """Yield each upper bound, its cumulative count, and its exemplar or an empty string."""
         counts = itertools.accumulate(self.counts)
-        for at, (bound, count) in enumerate(zip((*self.bounds, float("inf")), counts, strict=True)):
+        for index, (bound, count) in enumerate(zip((*self.bounds, float("inf")), counts, strict=True)):
             exemplar = ""
-            if at in self._exemplars:
-                trace_id, seconds, moment = self._exemplars[at]
-                exemplar = f' # {{trace_id="{trace_id}"}} {seconds:.6f} {moment:.3f}'
+            if index in self._exemplars:
+                trace_id, seconds, timestamp = self._exemplars[index]
+                exemplar = f' # {{trace_id="{trace_id}"}} {seconds:.6f} {timestamp:.3f}'
             yield bound, count, exemplar
 
 
-class _Page:
-    """A text that is being written."""
+class _Exposition:
+    """Builds the text of a metrics response."""
 
     def __init__(self, labels: str, open_metrics: bool) -> None:
         self._labels = labels
-        self._open = open_metrics
+        self._is_openmetrics = open_metrics
         self._lines: list[str] = []
 
     def head(self, name: str, kind: str, text: str) -> None:
-        family = f"{_PREFIX}_{name.removesuffix('_total') if self._open else name}"
+        family = f"{_PREFIX}_{name.removesuffix('_total') if self._is_openmetrics else name}"
         self._lines += [f"# HELP {family} {text}", f"# TYPE {family} {kind}"]
 
     def line(self, name: str, label: str, value: float, exemplar: str = "") -> None:
         labels = f"{self._labels},{label}" if label else self._labels
-        self._lines.append(f"{_PREFIX}_{name}{{{labels}}} {value}{exemplar if self._open else ''}")
+        self._lines.append(f"{_PREFIX}_{name}{{{labels}}} {value}{exemplar if self._is_openmetrics else ''}")
 
-    def histograms(self, name: str, label: str, found: dict[str, _Histogram], text: str) -> None:
+    def histograms(self, name: str, label: str, histograms: dict[str, _Histogram], text: str) -> None:
         self.head(name, "histogram", text)
-        for value, histogram in found.items():
+        for value, histogram in histograms.items():
             for bound, count, exemplar in histogram.buckets():
                 labels = f'{label}="{value}",le="{self._bound(bound)}"'
                 self.line(f"{name}_bucket", labels, count, exemplar)
@@ -147,13 +151,13 @@ class _Page:
             self.line(f"{name}_count", f'{label}="{value}"', sum(histogram.counts))
 
     def text(self) -> str:
-        return "\n".join([*self._lines, *(["# EOF"] if self._open else []), ""])
+        return "\n".join([*self._lines, *(["# EOF"] if self._is_openmetrics else []), ""])
 
     def _bound(self, bound: float) -> str:
-        """OpenMetrics wants a decimal point in whole numbers."""
+        """Format a bucket bound. OpenMetrics requires a decimal point in whole numbers."""
         if bound == float("inf"):
             return "+Inf"
-        return repr(bound) if self._open else f"{bound:g}"
+        return repr(bound) if self._is_openmetrics else f"{bound:g}"
 
 
 def _escape(value: str) -> str:
@@ -161,7 +165,7 @@ def _escape(value: str) -> str:
 
 
 def memory_mb() -> float:
-    """Return the resident memory in MB, looked up once a second at most: it costs three system calls."""
+    """Return the resident memory in MB. Cached for a second, as it costs three system calls."""
     return _resident_mb(int(time.monotonic()))
 
 
@@ -170,5 +174,5 @@ def _resident_mb(_second: int) -> float:
     try:
         with open("/proc/self/statm", "rb") as file:
             return round(int(file.read().split()[1]) * 4096 / 1e6, 1)
-    except OSError:  # the system does not tell
+    except OSError:  # /proc is not available.
         return 0.0

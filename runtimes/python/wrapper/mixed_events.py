@@ -1,45 +1,45 @@
-"""Events with their attributes behind their data: what handlers get without HANDLER_EVENT, or with `mixed`.
+"""The legacy handler argument, used if HANDLER_EVENT is unset or `mixed`.
 
-Functions from before that variable rely on it. An event is a dict that *is* the data. Names of CloudEvents
-attributes that the data does not have (`event["source"]`, `event.get("type")`, `event["data"]`) are answered
-from the envelope, which is also there as attributes (`event.source`). Data that is a list, text, a number or
-bytes is an event that is one; no data and null are an empty dict.
+Functions that predate that variable rely on it. The event is a dict that contains the data. Missing keys that
+name a CloudEvents attribute (`event["source"]`, `event.get("type")`, `event["data"]`) are looked up in the
+envelope. They are also available as attributes (`event.source`). If the data is a list, a string, a number or
+bytes, the event has that type. Missing or null data becomes an empty dict.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 from .context import Context
-from .events import ENVELOPE, Envelope
+from .events import CORE_ATTRIBUTES, Envelope
 from .handlers import Handler
 
 
 class MixedHandler(Handler):
-    """A handler that gets such events."""
+    """A handler that receives mixed events."""
 
     def __call__(self, data: Any, context: Context) -> Any:
-        """Call the function; null and booleans, which cannot be events, are given back as they came."""
-        event = event_of(context.event, data)
+        """Call the function. If it returns the event, null and boolean data are restored."""
+        event = create_event(context.event, data)
         value = super().__call__(event, context)
         if value is event:
             return event.returned()
         if type(value) is not dict and isinstance(value, Awaitable):
-            return _awaited(value, event)
+            return _await_result(value, event)
         return value
 
 
-async def _awaited(value: Awaitable[Any], event: "AnyEvent") -> Any:
+async def _await_result(value: Awaitable[Any], event: "AnyEvent") -> Any:
     result = await value
     return event.returned() if result is event else result
 
 
 class AnyEvent:
-    """The attributes that every event has behind its data."""
+    """The envelope attributes that every mixed event has."""
 
     envelope: Envelope
     """All context attributes, extensions included."""
     data: Any
-    """The data as it came: any JSON value or bytes, None when the event has none."""
+    """The original data: any JSON value or bytes; None if the event has none."""
     id: str
     source: str
     type: str
@@ -47,22 +47,22 @@ class AnyEvent:
     time: str | None
 
     def describe(self, envelope: Envelope, data: Any) -> None:
-        """Take the attributes over."""
+        """Copy the envelope's attributes."""
         self.envelope, self.data = envelope, data
         self.id, self.source, self.type, self.subject, self.time = envelope[:5]
 
     def returned(self) -> Any:
         """Return the event as a handler's result."""
-        stands = isinstance(self.data, bool) or (self.data is None and not self)
-        return self.data if stands else self
+        is_substitute = isinstance(self.data, bool) or (self.data is None and not self)
+        return self.data if is_substitute else self
 
     def get(self, key: str, default: Any = None) -> Any:
         """Return the envelope's value for the name of an attribute, else the default."""
-        value = self._told(key) if key in ENVELOPE else None
+        value = self._envelope_value(key) if key in CORE_ATTRIBUTES else None
         return default if value is None else value
 
-    def _told(self, key: Any) -> Any:
-        if key in ENVELOPE:
+    def _envelope_value(self, key: Any) -> Any:
+        if key in CORE_ATTRIBUTES:
             return self.data if key == "data" else getattr(self.envelope, key)
         raise KeyError(key)
 
@@ -75,7 +75,7 @@ class Event(AnyEvent, dict[str, Any]):
         self.describe(envelope, data)
 
     def __missing__(self, key: str) -> Any:
-        return self._told(key)
+        return self._envelope_value(key)
 
     def get(self, key: str, default: Any = None) -> Any:
         """Return the data's value, else the envelope's for the name of an attribute, else the default."""
@@ -83,10 +83,10 @@ class Event(AnyEvent, dict[str, Any]):
 
 
 class _Value(AnyEvent):
-    """An event whose data is no object: its names are all the envelope's."""
+    """An event whose data is not an object. All string keys refer to the envelope."""
 
     def __getitem__(self, key: Any) -> Any:
-        return self._told(key) if isinstance(key, str) else super().__getitem__(key)  # type: ignore[misc]
+        return self._envelope_value(key) if isinstance(key, str) else super().__getitem__(key)  # type: ignore[misc]
 
 
 class _List(_Value, list[Any]):
@@ -119,7 +119,7 @@ _KINDS: Mapping[type, Callable[[Any], _Value]] = {
 }
 
 
-def event_of(envelope: Envelope, data: Any) -> AnyEvent:
+def create_event(envelope: Envelope, data: Any) -> AnyEvent:
     """Return the event that a handler gets."""
     kind = _KINDS.get(type(data))
     if kind is None:

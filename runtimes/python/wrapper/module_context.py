@@ -1,7 +1,7 @@
-"""What the parser's module has set for its thread when it was imported, anew for each call.
+"""Gives each invocation the thread-local state that the function's module set at import.
 
-Python keeps context variables for each thread, decimal's rounding among them. Calls run in threads of their
-own, which begin without any. What a call sets ends with it.
+Context variables, including decimal's rounding, are per thread. Invocations run in other threads, which start
+without them. Changes made by an invocation end with it.
 """
 
 import contextvars
@@ -10,49 +10,49 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-_BOUND = (
+_THREAD_LOCAL_SETTINGS = (
     ("numpy", "geterrobj", "seterrobj"),  # before 2.0; since then it has a context variable
     ("torch", "is_grad_enabled", "set_grad_enabled"),
 )
-"""What packages keep for each thread in ways of their own: module, function that reads it, that sets it."""
+"""Thread-local settings of packages that do not use context variables: module, getter, setter."""
 _DECIMAL = "decimal_context"
-_UNCHANGED = (
+_DEFAULT_DECIMAL_CONTEXT = (
     "Context(prec=28, rounding=ROUND_HALF_EVEN, Emin=-999999, Emax=999999, capitals=1, clamp=0, flags=[], "
     "traps=[InvalidOperation, DivisionByZero, Overflow])"
 )
 
 
 class ModuleContext:
-    """To be made in the thread that has imported the module."""
+    """Must be created in the thread that imported the module."""
 
     def __init__(self) -> None:
         self._context = contextvars.copy_context()
-        self._restored: list[Callable[[], Any]] = [
+        self._restorers: list[Callable[[], Any]] = [
             functools.partial(getattr(module, write), getattr(module, read)())
-            for name, read, write in _BOUND
+            for name, read, write in _THREAD_LOCAL_SETTINGS
             if (module := sys.modules.get(name)) and hasattr(module, read)
         ]
         for variable, value in self._context.items():
             if variable.name == _DECIMAL:
-                self._restored.append(functools.partial(_copy_decimal, variable, _decimal_context(value)))
+                self._restorers.append(functools.partial(_copy_decimal, variable, _decimal_context(value)))
 
     def run(self, function: Callable[[], None]) -> None:
-        """Run a function with a copy."""
+        """Run a function in a copy of the context."""
         context = self._context.copy()
-        for restore in self._restored:
+        for restore in self._restorers:
             context.run(restore)
         context.run(function)
 
 
 def _copy_decimal(variable: "contextvars.ContextVar[Any]", value: Any) -> None:
-    variable.set(value.copy())  # `getcontext().prec = 4` changes the value itself
+    variable.set(value.copy())  # `getcontext().prec = 4` mutates the value in place.
 
 
 def _decimal_context(value: Any) -> Any:
-    """Return the context that calls get a copy of.
+    """Return the decimal context to copy for invocations.
 
-    One that is as Python makes it gives way to `DefaultContext`, which modules change for all threads.
+    An unmodified context is replaced with `DefaultContext`, which modules change for all threads.
     """
     unused = value.copy()
     unused.clear_flags()
-    return sys.modules["decimal"].DefaultContext if repr(unused) == _UNCHANGED else value
+    return sys.modules["decimal"].DefaultContext if repr(unused) == _DEFAULT_DECIMAL_CONTEXT else value

@@ -1,7 +1,8 @@
-"""The HTTP requests that calls send by `http.client`, as urllib, urllib3, requests and boto3 do.
+"""Records and replays the HTTP requests that handlers send through `http.client`.
 
-`keep` notes them with their answers, but without their headers, which may hold a key. In a trial `Replayed`
-sends none: each gets the answer of its time, and the reply to the call says what was asked.
+This covers urllib, urllib3, requests and boto3. `start_recording` records requests and their responses,
+without request headers, which may contain a key. In a replay test, `RequestReplayer` sends nothing. It
+returns the recorded responses, and adds the requests to the invocation's reply.
 """
 
 import base64
@@ -17,164 +18,179 @@ from typing import Any
 
 from .context import current
 from .http11 import Request, Response
-from .kept_calls import MAX_BYTES, content_of
+from .kept_calls import MAX_BYTES, encode_body
 from .server import Connection
 
 MAX_REQUESTS = 20
-"""Requests that are kept of one call."""
-_KEPT_HEADERS = ("content-type", "location")
+"""Maximum number of requests recorded per invocation."""
+_RECORDED_HEADERS = ("content-type", "location")
 _READS = ("read", "read1", "readline", "readinto")
 
 
 @dataclass
 class Outgoing:
-    """A request and its answer as they went over the connection, up to a little more than MAX_BYTES."""
+    """The raw bytes of a request and its response, truncated somewhat above MAX_BYTES."""
 
     method: str
     url: str
     sent: bytes = b""
     received: bytes = b""
 
-    def asked(self) -> dict[str, Any]:
-        """Return the request as it is kept."""
+    def request_record(self) -> dict[str, Any]:
+        """Return the record of the request alone."""
         body = self.sent.partition(b"\r\n\r\n")[2][:MAX_BYTES].decode("utf-8", "replace")
         return {"method": self.method, "url": self.url, "body": body}
 
-    def told(self) -> dict[str, Any]:
-        """Return it with its answer, unless that is too long, or was not read to its end."""
-        answer = http.client.HTTPResponse(_Socket(self.received), method=self.method)  # type: ignore[arg-type]
+    def as_record(self) -> dict[str, Any]:
+        """Return the record with the response, unless that is too large or incompletely read."""
+        response = http.client.HTTPResponse(_Socket(self.received), method=self.method)  # type: ignore[arg-type]
         try:
-            answer.begin()
-            body = answer.read()
-            if answer.getheader("content-encoding"):
+            response.begin()
+            body = response.read()
+            if response.getheader("content-encoding"):
                 body = zlib.decompressobj(wbits=47).decompress(body, MAX_BYTES + 1)
         except (http.client.HTTPException, zlib.error, OSError, ValueError):
-            return self.asked()
-        headers = {name: text for name in _KEPT_HEADERS if (text := answer.getheader(name))}
-        whole = {"status": answer.status, "headers": headers, "answer": content_of(body)}
-        return self.asked() | (whole if len(body) <= MAX_BYTES else {})
+            return self.request_record()
+        headers = {name: text for name in _RECORDED_HEADERS if (text := response.getheader(name))}
+        response_fields = {"status": response.status, "headers": headers, "answer": encode_body(body)}
+        return self.request_record() | (response_fields if len(body) <= MAX_BYTES else {})
 
 
-def keep() -> None:
-    """Have each call note its requests from now on."""
+def start_recording() -> None:
+    """Record the outbound requests of all further invocations."""
 
-    def reader(request: Outgoing, sock: Any, **named: Any) -> http.client.HTTPResponse:
-        answer, context = http.client.HTTPResponse(sock, **named), current.get()
+    def reader(request: Outgoing, sock: Any, **kwargs: Any) -> http.client.HTTPResponse:
+        response, context = http.client.HTTPResponse(sock, **kwargs), current.get()
         if context and len(context.requests) < MAX_REQUESTS:
             context.requests += (request,)
-            answer.fp = _Tee(answer.fp, request)  # type: ignore[assignment]
-        return answer
+            response.fp = _Tee(response.fp, request)  # type: ignore[assignment]
+        return response
 
     _intercept(reader, sends=True)
 
 
-class Replayed:
-    """Answers the requests of a trial's calls, which come one at a time; `path` has those that were kept."""
+class RequestReplayer:
+    """Replays the responses recorded in the file `path`. Invocations must run one at a time."""
 
     def __init__(self, path: str) -> None:
         with gzip.open(path) as file:
-            self._calls = json.load(file)
-        self._kept: list[dict[str, Any]] = []
-        self._asked: list[dict[str, Any]] = []
+            self._invocations = json.load(file)
+        self._recorded: list[dict[str, Any]] = []
+        self._requested: list[dict[str, Any]] = []
         _intercept(self._reader, sends=False)
-        begin = http.client.HTTPConnection.__init__
+        original_init = http.client.HTTPConnection.__init__
 
-        def unconnected(connection: Any, *given: Any, **named: Any) -> None:
+        def init_unconnected(connection: Any, *args: Any, **kwargs: Any) -> None:
             def connect() -> None:
                 connection.sock, connection.other_end = socket.socketpair()
                 connection.is_verified = True  # urllib3 warns otherwise
 
-            begin(connection, *given, **named)
-            connection.connect = connect  # before that of any subclass
+            original_init(connection, *args, **kwargs)
+            connection.connect = connect  # An instance attribute also overrides the methods of subclasses.
 
-        http.client.HTTPConnection.__init__ = unconnected  # type: ignore[method-assign, assignment]
+        http.client.HTTPConnection.__init__ = init_unconnected  # type: ignore[method-assign, assignment]
 
-    def around(self, app: Callable[[Request, Connection], Response | None]) -> Any:
-        """Return routes that know which call they answer, and add its `requests` to the reply."""
+    def wrap(self, app: Callable[[Request, Connection], Response | None]) -> Any:
+        """Wrap an app to track the current invocation, and to add its `requests` to the reply."""
 
-        def answer(request: Request, connection: Connection) -> Response | None:
+        def handle(request: Request, connection: Connection) -> Response | None:
             if "x-trial-call" not in request.headers:
                 return app(request, connection)
-            self._kept, self._asked = (
-                [*self._calls[int(request.headers["x-trial-call"])].get("requests", ())],
+            self._recorded, self._requested = (
+                [*self._invocations[int(request.headers["x-trial-call"])].get("requests", ())],
                 [],
             )
             reply = app(request, connection)
-            asked = f',"requests":{json.dumps(self._asked)}}}'.encode()
-            return reply and reply._replace(body=reply.body[:-1] + asked)
+            requests_json = f',"requests":{json.dumps(self._requested)}}}'.encode()
+            return reply and reply._replace(body=reply.body[:-1] + requests_json)
 
-        return answer
+        return handle
 
-    def _reader(self, request: Outgoing, _sock: Any, **named: Any) -> http.client.HTTPResponse:
-        asked, place = request.asked(), request.url.partition("?")[0]
-        # What else a request says is compared by the trial.
-        alike = [
-            one
-            for one in self._kept
-            if "answer" in one and (one["method"], one["url"].partition("?")[0]) == (request.method, place)
+    def _reader(self, request: Outgoing, _sock: Any, **kwargs: Any) -> http.client.HTTPResponse:
+        record, base_url = request.request_record(), request.url.partition("?")[0]
+        # The replay test compares the rest of the request.
+        candidates = [
+            entry
+            for entry in self._recorded
+            if "answer" in entry
+            and (entry["method"], entry["url"].partition("?")[0]) == (request.method, base_url)
         ]
-        kept = max(
-            alike, key=lambda one: (one["url"] == request.url, one["body"] == asked["body"]), default=None
+        match = max(
+            candidates,
+            key=lambda entry: (entry["url"] == request.url, entry["body"] == record["body"]),
+            default=None,
         )
-        self._asked.append({**asked, "answered": kept is not None})
-        if kept is None:
+        self._requested.append({**record, "answered": match is not None})
+        if match is None:
             raise ConnectionRefusedError(
-                f"the replay test has no recorded response for {request.method} {place}"
+                f"the replay test has no recorded response for {request.method} {base_url}"
             )
-        self._kept.sort(key=lambda one: one is kept)  # who asks again gets the next answer
-        said = kept["answer"]
-        body = said.encode("utf-8", "replace") if isinstance(said, str) else base64.b64decode(said["base64"])
-        headers = {**kept["headers"], "content-length": len(body), "connection": "close"}
+        self._recorded.sort(key=lambda entry: entry is match)  # A repeated request gets the next response.
+        content = match["answer"]
+        body = (
+            content.encode("utf-8", "replace")
+            if isinstance(content, str)
+            else base64.b64decode(content["base64"])
+        )
+        headers = {**match["headers"], "content-length": len(body), "connection": "close"}
         head = "".join(f"{name}: {text}\r\n" for name, text in headers.items())
-        data = f"HTTP/1.1 {kept['status']} \r\n{head}\r\n".encode("latin-1", "replace") + body
-        return http.client.HTTPResponse(_Socket(data), **named)  # type: ignore[arg-type]
+        data = f"HTTP/1.1 {match['status']} \r\n{head}\r\n".encode("latin-1", "replace") + body
+        return http.client.HTTPResponse(_Socket(data), **kwargs)  # type: ignore[arg-type]
 
 
 def _intercept(reader: Callable[..., http.client.HTTPResponse], *, sends: bool) -> None:
-    """Have every connection know its request, and `reader` make what reads the answer."""
-    own: Any = http.client.HTTPConnection
-    begin, send, get = own.putrequest, own.send, own.getresponse
+    """Patch http.client to track each request, and to create responses with `reader`."""
+    connection_class: Any = http.client.HTTPConnection
+    original_putrequest, original_send, original_getresponse = (
+        connection_class.putrequest,
+        connection_class.send,
+        connection_class.getresponse,
+    )
 
-    def putrequest(connection: Any, method: str, target: str, *given: Any, **named: Any) -> None:
+    def putrequest(connection: Any, method: str, target: str, *args: Any, **kwargs: Any) -> None:
         scheme = "https" if connection.default_port == http.client.HTTPS_PORT else "http"
         port = "" if connection.port == connection.default_port else f":{connection.port}"
         url = f"{scheme}://{connection.host}{port}{target}" if target.startswith("/") else target
         connection.outgoing = Outgoing(method, url)
-        begin(connection, method, target, *given, **named)
+        original_putrequest(connection, method, target, *args, **kwargs)
 
-    def sending(connection: Any, data: Any) -> None:
+    def patched_send(connection: Any, data: Any) -> None:
         request = getattr(connection, "outgoing", None)
         if request and isinstance(data, bytes | bytearray):
             request.sent += data[: max(0, 2 * MAX_BYTES - len(request.sent))]
-        send(connection, data if sends else b"")
+        original_send(connection, data if sends else b"")
 
     def getresponse(connection: Any) -> Any:
-        connection.response_class = lambda sock, *_, **named: reader(connection.outgoing, sock, **named)
-        return get(connection)
+        connection.response_class = lambda sock, *_, **kwargs: reader(connection.outgoing, sock, **kwargs)
+        return original_getresponse(connection)
 
-    own.putrequest, own.send, own.getresponse = putrequest, sending, getresponse
+    connection_class.putrequest, connection_class.send, connection_class.getresponse = (
+        putrequest,
+        patched_send,
+        getresponse,
+    )
 
 
 class _Tee:
-    """Reads an answer, and notes what was read."""
+    """Wraps a response's file, and records what is read from it."""
 
     def __init__(self, file: Any, request: Outgoing) -> None:
         self._file, self._request = file, request
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(self._file, name)
+        attribute = getattr(self._file, name)
 
-        def read(*given: Any) -> Any:
-            data, request = found(*given), self._request
-            piece = given[0][:data] if name == "readinto" else data
-            request.received += piece[: max(0, 2 * MAX_BYTES - len(request.received))]
+        def read(*args: Any) -> Any:
+            data, request = attribute(*args), self._request
+            chunk = args[0][:data] if name == "readinto" else data
+            request.received += chunk[: max(0, 2 * MAX_BYTES - len(request.received))]
             return data
 
-        return read if name in _READS else found
+        return read if name in _READS else attribute
 
 
 class _Socket:
-    """Has received this already."""
+    """A fake socket that returns fixed data."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data

@@ -1,6 +1,6 @@
-"""The loggers of `context.logger` and of the wrapper, which stay when the parser configures `logging`.
+"""Keeps `context.logger` and the wrapper's loggers working if the function configures `logging`.
 
-As a rule that takes the root logger's handlers away, and turns off the loggers that are there.
+Such configuration usually removes the root logger's handlers and disables existing loggers.
 """
 
 import logging
@@ -10,14 +10,14 @@ from typing import Any
 _NAMES = ("function", "wrapper", "wrapper.handlers", "wrapper.server")
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _RESERVED = "reserved"
-"""Attribute of a record with those values of `extra` whose names `logging` keeps for itself."""
+"""Record attribute for the `extra` values whose names `logging` reserves."""
 
 
-def keep(handler: logging.Handler, level: int) -> None:
-    """Have these loggers go on with the root logger's present handler and level, whatever becomes of it."""
+def protect(handler: logging.Handler, level: int) -> None:
+    """Pin these loggers to this handler and level, even if the root logger is reconfigured."""
     for name in _NAMES:
         logger = logging.getLogger(name)
-        logger.__class__ = _OwnLogger
+        logger.__class__ = _ProtectedLogger
         logger.parent = _Root(handler, level)  # type: ignore[assignment]
 
 
@@ -27,27 +27,27 @@ def extra_of(record: logging.LogRecord) -> dict[str, Any]:
     return extra | extra.pop(_RESERVED) if _RESERVED in extra else extra
 
 
-class _OwnLogger(logging.Logger):
-    """A logger that stays on when the parser configures `logging`: `dictConfig` turns off what it finds."""
+class _ProtectedLogger(logging.Logger):
+    """A logger that cannot be disabled. `dictConfig` disables all existing loggers."""
 
     disabled = property(lambda _: False, lambda _, __: None)
 
     def isEnabledFor(self, level: int) -> bool:  # noqa: N802
-        """Return whether a level is written, also after `logging.disable`."""
+        """Return whether a level is logged, ignoring `logging.disable`."""
         return level >= (self.level or self.parent.level)  # type: ignore[union-attr]
 
     def makeRecord(self, *values: Any) -> logging.LogRecord:  # noqa: N802
-        """Take fields of any name."""
-        *others, extra, stack = values
+        """Accept `extra` fields with any name."""
+        *leading, extra, stack = values
         if extra and not _STANDARD.isdisjoint(extra):
             reserved = {name: value for name, value in extra.items() if name in _STANDARD}
             extra = {name: value for name, value in extra.items() if name not in reserved}
             extra[_RESERVED] = reserved
-        return super().makeRecord(*others, extra, stack)  # type: ignore[call-arg]
+        return super().makeRecord(*leading, extra, stack)  # type: ignore[call-arg]
 
 
 class _Root:
-    """What the own loggers have above them: the root logger, with its first handler whatever became of it."""
+    """The parent of the protected loggers: a view of the root logger that always has our handler."""
 
     parent, propagate = None, False
 
@@ -56,15 +56,22 @@ class _Root:
 
     @property
     def handlers(self) -> list[logging.Handler]:
-        """Those of the root logger; without ours they are beside it, but for those that would print again."""
-        others = logging.root.handlers
-        if self._handler in others:
-            return others
-        prints = (sys.stdout, sys.stderr)
-        return [self._handler, *(each for each in others if getattr(each, "stream", None) not in prints)]
+        """The root logger's handlers, plus ours if it was removed. Duplicate console output is avoided."""
+        root_handlers = logging.root.handlers
+        if self._handler in root_handlers:
+            return root_handlers
+        console_streams = (sys.stdout, sys.stderr)
+        return [
+            self._handler,
+            *(
+                handler
+                for handler in root_handlers
+                if getattr(handler, "stream", None) not in console_streams
+            ),
+        ]
 
     @property
     def level(self) -> int:
-        """The root logger's level, if it is still configured as it was."""
+        """The root logger's level. After a reconfiguration, it is at most the original level."""
         level = logging.root.level
         return level if self._handler in logging.root.handlers else min(level, self._level)

@@ -1,6 +1,6 @@
-"""Admits or rejects each request on its headers, before the body is read.
+"""Admits or rejects each request by its headers, before the body is read.
 
-Requests by a public address are never events, and may need a token or a signature. Signatures are those of
+Requests to a public address are never events, and may need a token or a signature. Signatures follow
 https://www.standardwebhooks.com, as for the platform's events.
 """
 
@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from .handlers import HandlerError
 from .http11 import Request, Response, has_body
 from .request_origins import ORIGINAL_HOST, Origin, Origins
-from .routes import HEALTH_PATHS, OWN, problem
+from .routes import HEALTH_PATHS, RESERVED_PREFIX, error_response
 from .server import Admission
 from .settings import Settings
 
@@ -27,16 +27,18 @@ _UNKNOWN_HOST = "this function does not serve this host; list your own domains i
 
 
 class Guard:
-    """Raises HandlerError for tokens or keys that are missing or easy to guess.
+    """Authenticates requests. Raises HandlerError for missing or weak tokens and keys.
 
-    `is_application`: the handler is a web application, which answers CORS preflights itself.
+    `is_application` means that the handler is a web application, which handles CORS preflights itself.
     """
 
     def __init__(self, settings: Settings, environ: Mapping[str, str], *, is_application: bool) -> None:
         self._origins = Origins(settings, environ)
         self._is_web, self._is_application = settings.web, is_application
-        self._tokens = _secrets(environ, "FUNCTION_TOKEN_FROM", _TOKEN, "tokens of at least 16 characters")
-        self._keys = _secrets(
+        self._tokens = _read_secrets(
+            environ, "FUNCTION_TOKEN_FROM", _TOKEN, "tokens of at least 16 characters"
+        )
+        self._keys = _read_secrets(
             environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ followed by at least 18 bytes in base64"
         )
         self._admitted = Admission(
@@ -45,24 +47,32 @@ class Guard:
         )
 
     def admit(self, head: Request) -> Admission | Response:
-        """Return the conditions on which a request is served, or the response that ends it."""
+        """Return the conditions under which a request is served, or the response that rejects it."""
         headers = head.headers
         origin = self._origins.classify(headers)
         if origin is Origin.UNKNOWN:
-            return problem(403, _UNKNOWN_HOST)
+            return error_response(403, _UNKNOWN_HOST)
         is_direct = origin is Origin.INTERNAL and "x-forwarded-for" not in headers
-        if self._is_web and not is_direct and head.path.startswith(f"{OWN}/") and head.path != f"{OWN}/":
-            # Not 404, which the service would take for the gateway's own response.
-            return problem(
-                403, f"paths under {OWN}/ are reserved for the platform and not served through the gateway"
+        if (
+            self._is_web
+            and not is_direct
+            and head.path.startswith(f"{RESERVED_PREFIX}/")
+            and head.path != f"{RESERVED_PREFIX}/"
+        ):
+            # Not 404, which the control plane would mistake for the gateway's own response.
+            return error_response(
+                403,
+                f"paths under {RESERVED_PREFIX}/ are reserved for the platform and not served through the gateway",
             )
         if origin is Origin.INTERNAL:
             return self._admitted
         if not self._is_web and (head.path in HEALTH_PATHS or head.path == "/metrics"):
-            return problem(403, "health and metrics endpoints are not available on a public URL")
+            return error_response(403, "health and metrics endpoints are not available on a public URL")
         is_structured = headers.get("content-type", "").lower().startswith("application/cloudevents")
         if is_structured or any(name.startswith(("ce-", "ce_")) for name in headers):
-            return problem(403, "CloudEvents are not accepted on a public URL; send them to the platform")
+            return error_response(
+                403, "CloudEvents are not accepted on a public URL; send them to the platform"
+            )
         if ORIGINAL_HOST in headers:  # the application must not see the cluster-local host either
             headers["host"] = headers[ORIGINAL_HOST]
         return self._authenticate(head)
@@ -81,17 +91,17 @@ class Guard:
 
     def _unauthorized(self) -> Response:
         if self._tokens:
-            return problem(
+            return error_response(
                 401, "send a valid token in the `Authorization: Bearer` header", "WWW-Authenticate: Bearer"
             )
-        return problem(401, "send a valid Standard Webhooks signature that is at most 5 minutes old")
+        return error_response(401, "send a valid Standard Webhooks signature that is at most 5 minutes old")
 
     def _has_token(self, headers: Mapping[str, str]) -> bool:
         scheme, _, token = headers.get("authorization", "").partition(" ")
         return scheme.lower() == "bearer" and _contains(self._tokens, token)
 
     def _verify(self, headers: Mapping[str, str], signatures: list[str], body: bytes) -> Response | None:
-        """Return the rejection of a body that none of the signatures is valid for."""
+        """Return a rejection unless one of the signatures is valid for the body."""
         import hmac  # private functions start without it
 
         signed = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode("latin-1") + body
@@ -106,7 +116,7 @@ def _contains(candidates: list[str], text: str) -> bool:
     """Compare in constant time. The candidates are ASCII."""
     import hmac  # private functions start without it
 
-    return text.isascii() and any(hmac.compare_digest(text, each) for each in candidates)
+    return text.isascii() and any(hmac.compare_digest(text, candidate) for candidate in candidates)
 
 
 def _offered_signatures(headers: Mapping[str, str]) -> list[str]:
@@ -129,9 +139,9 @@ def _is_preflight(head: Request) -> bool:
 
 
 def _allow_preflight(headers: Mapping[str, str]) -> Response:
-    """Answer a preflight for a handler, which may ignore the method and so must not run.
+    """Respond to a preflight without running the handler, which might ignore the method.
 
-    This grants nothing: the request that follows needs its token, and the handler's CORS headers.
+    This grants nothing: the actual request needs its token, and the handler's CORS headers.
     """
     return Response(
         200,
@@ -143,12 +153,14 @@ def _allow_preflight(headers: Mapping[str, str]) -> Response:
     )
 
 
-def _secrets(environ: Mapping[str, str], setting: str, form: re.Pattern[str], allowed: str) -> list[str]:
-    """Return the words of the variable that a setting names."""
+def _read_secrets(
+    environ: Mapping[str, str], setting: str, pattern: re.Pattern[str], allowed: str
+) -> list[str]:
+    """Return the space-separated values of the variable that a setting names."""
     name = environ.get(setting)
-    found = environ.get(name, "").split() if name else []
-    if name and not (found and all(map(form.fullmatch, found))):
+    values = environ.get(name, "").split() if name else []
+    if name and not (values and all(map(pattern.fullmatch, values))):
         raise HandlerError(
             f"{name} is not a valid secret for the public URL; expected {allowed}, separated by spaces"
         )
-    return found
+    return values

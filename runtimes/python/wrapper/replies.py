@@ -1,4 +1,4 @@
-"""Outcomes to HTTP replies, each a response CloudEvent in binary mode. Pure."""
+"""Converts outcomes to HTTP responses, each a CloudEvent in binary mode. Pure."""
 
 import functools
 import json
@@ -14,43 +14,43 @@ from .http11 import Response
 
 RESPONSE_PREFIX = "io.knative.lambda.response."
 SCHEMAS = "io.knative.lambda:/schemas/"
-"""The prefix of schemas, which the platform's service serves at its own address."""
+"""The prefix of schema URIs. The control plane serves these schemas."""
 
 _RESULT_KEYS = frozenset(("statusCode", "body", "headers", "multiValueHeaders", "cookies", "isBase64Encoded"))
-"""The fields of a result that a handler returns as for an HTTP gateway."""
-HOLDS_EVENTS = "ce-holdsevents: true"
+"""The fields of a result in the HTTP gateway format."""
+CONTAINS_EVENTS_HEADER = "ce-holdsevents: true"
 """Marks replies whose body is an event, or a list of events."""
 _PLAIN = re.compile(r"[!#$&-~]*")
-_KEPT = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
+_UNESCAPED_BYTES = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
 """Characters that are not percent-encoded in a header: printable ASCII without space, `"` and `%`."""
 
 
-def reply(context: Context, outcome: Outcome, *, memory_used_mb: float, debug: bool) -> Response:
-    """Make the reply to a call; it has the stack of an error only if `debug` is set."""
-    holds_events = False
+def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, debug: bool) -> Response:
+    """Build an invocation's response. An error's stack is included only if `debug` is set."""
+    contains_events = False
     if outcome.failure is not None:
         status, kind = outcome.failure.status, "timeout" if outcome.failure.status == 504 else "error"
         if not outcome.failure.retryable and context.event.type != DIRECT_TYPE:
             if context.context_id:
-                status = 200  # a broker forwards the replies of successful deliveries only
+                status = 200  # A Broker forwards only the replies of successful deliveries.
             elif status == 504:
-                status = 422  # of an event that came too late, and would come later still
-        middle = f'"error":{_dump(_error(outcome.failure, debug))}'
+                status = 422  # The event missed its deadline, so a retry is pointless.
+        outcome_field = f'"error":{_dump(_error(outcome.failure, debug))}'
     else:
         status, kind = 200, "success"
-        middle = f'"result":{_result(outcome.result or "null")}'
-        holds_events = _holds_events(outcome.result or "")
+        outcome_field = f'"result":{_wrap_result(outcome.result or "null")}'
+        contains_events = _contains_events(outcome.result or "")
     body = (
         f'{{"functionName":{quoted(context.function_name)},"namespace":{quoted(context.function_namespace)},'
         f'"invocationId":{quoted(context.invocation_id)},"correlationId":{quoted(context.correlation_id)},'
-        f'{_context(context)}{middle},"metrics":{{"durationMs":{round(outcome.duration_seconds * 1000, 3)},'
+        f'{_context_id_field(context)}{outcome_field},"metrics":{{"durationMs":{round(outcome.duration_seconds * 1000, 3)},'
         f'"coldStart":{"true" if context.cold_start else "false"},"memoryUsedMb":{memory_used_mb}}}}}'
     ).encode("utf-8", "backslashreplace")
     headers = _headers(context, kind, status)
-    return Response(status, (*headers, HOLDS_EVENTS) if holds_events else headers, body)
+    return Response(status, (*headers, CONTAINS_EVENTS_HEADER) if contains_events else headers, body)
 
 
-def _context(context: Context) -> str:
+def _context_id_field(context: Context) -> str:
     return f'"contextId":{quoted(context.context_id)},' if context.context_id else ""
 
 
@@ -59,29 +59,31 @@ def _error(failure: Failure, debug: bool) -> dict[str, Any]:
     return error | ({"stack": failure.stack} if debug and failure.stack else {})
 
 
-def _result(text: str) -> str:
-    """Wrap a result as statusCode and body, unless the handler did; None is then what it does not say."""
+def _wrap_result(text: str) -> str:
+    """Wrap a result in statusCode and body, unless the handler did. None fields are then dropped."""
     if text.startswith("{") and '"statusCode"' in text:
         value = json.loads(text)
         if type(value.get("statusCode")) is int and value.keys() <= _RESULT_KEYS:
-            told = {name: each for name, each in value.items() if each is not None or name == "body"}
-            return text if len(told) == len(value) else _dump(told)
+            present = {name: field for name, field in value.items() if field is not None or name == "body"}
+            return text if len(present) == len(value) else _dump(present)
     return f'{{"statusCode":200,"body":{text}}}'
 
 
-def _holds_events(text: str) -> bool:
-    """Return whether a result is an event, or a list of them: the platform puts these into the Broker."""
+def _contains_events(text: str) -> bool:
+    """Return whether a result is an event or a list of events, which the platform publishes."""
     if '"specversion"' not in text:
         return False
     value = json.loads(text)
     events = value if isinstance(value, list) else [value]
     return all(
-        isinstance(each, dict) and each.get("specversion") == "1.0" and _is_text(each.get("type"))
-        for each in events
+        isinstance(event, dict)
+        and event.get("specversion") == "1.0"
+        and _is_nonempty_string(event.get("type"))
+        for event in events
     )
 
 
-def _is_text(value: object) -> bool:
+def _is_nonempty_string(value: object) -> bool:
     return isinstance(value, str) and value != ""
 
 
@@ -95,7 +97,8 @@ def _headers(context: Context, kind: str, status: int) -> tuple[str, ...]:
         f"ce-causationid: {quote(context.event.id)}",
         f"X-Correlation-ID: {correlation}",
     )
-    if hops := context.event.extensions.get("hops"):  # the platform ends circles of functions by it
+    # The platform uses the hop count to break loops between functions.
+    if hops := context.event.extensions.get("hops"):
         headers += (f"ce-hops: {quote(hops)}",)
     if trace.traceparent:
         headers += (f"ce-traceparent: {trace.traceparent}", f"X-Trace-ID: {trace.trace_id}")
@@ -107,9 +110,9 @@ def _headers(context: Context, kind: str, status: int) -> tuple[str, ...]:
 
 
 @functools.lru_cache(maxsize=4)
-def _fixed_headers(function_name: str, third_party: str, kind: str) -> tuple[str, ...]:
+def _fixed_headers(function_name: str, tenant: str, kind: str) -> tuple[str, ...]:
     name = quote(function_name)
-    owner = (f"ce-thirdpartyid: {quote(third_party)}",) if third_party else ()
+    owner = (f"ce-thirdpartyid: {quote(tenant)}",) if tenant else ()
     return (
         "Content-Type: application/json",
         "ce-specversion: 1.0",
@@ -127,11 +130,11 @@ def _time(seconds: int) -> str:
 
 
 def quote(value: str) -> str:
-    """Percent-encode an attribute for a header, as the HTTP binding says."""
+    """Percent-encode an attribute for a header, as the HTTP binding requires."""
     if _PLAIN.fullmatch(value):
         return value
     raw = value.encode("utf-8", "replace")
-    return "".join(chr(byte) if byte in _KEPT else f"%{byte:02X}" for byte in raw)
+    return "".join(chr(byte) if byte in _UNESCAPED_BYTES else f"%{byte:02X}" for byte in raw)
 
 
 def _dump(value: Any) -> str:

@@ -1,4 +1,4 @@
-"""Decides from a request's headers whether it is internal or came by a public address. Pure.
+"""Classifies a request as internal or public by its headers. Pure.
 
 A DomainMapping's ingress rewrites Host to the function's cluster-local name and puts the public host into
 K-Original-Host. Queue-proxy moves that back into Host, except for requests that look like kubelet probes
@@ -27,7 +27,7 @@ class Origin(enum.Enum):
 
     INTERNAL = enum.auto()
     PUBLIC = enum.auto()
-    """By a public address that the function serves."""
+    """Through a public address that the function serves."""
     UNKNOWN = enum.auto()
 
 
@@ -42,7 +42,8 @@ class Origins:
         """The domain of all public functions; empty for a private function."""
         self._public_hosts = {public_host, *map(host_name, extra_hosts)} - {""}
         name, namespace = re.escape(settings.function_name), re.escape(settings.function_namespace)
-        # Any Service's name, or in other cluster domains and locally the function's own, with a tag or not.
+        # Any Service's name, or the function's own name, optionally tagged, in another cluster domain or
+        # locally.
         self._cluster_host = re.compile(
             rf"[\w.-]+\.svc(?:\.cluster\.local)?"
             rf"|(?:[\w-]+-)?{name}(?:-[\w-]+)?\.{namespace}(?:\.svc\.[\w.-]+|\.localhost)?",

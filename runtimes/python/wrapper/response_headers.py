@@ -6,21 +6,25 @@ import re
 from .server import Admission
 
 _DOMAIN_NAME = re.compile(r"[a-z0-9_.-]*")
-_OF_PREFLIGHT = frozenset({"allow", "vary"})
+_PREFLIGHT_HEADERS = frozenset({"allow", "vary"})
 _log = logging.getLogger("wrapper")
 
 
 def filter_headers(headers: list[tuple[str, str]], admission: Admission) -> list[tuple[str, str]]:
     """Return the headers that may be sent. Names are lower case."""
     if admission.is_preflight:
-        kept = [each for each in headers if each[0] in _OF_PREFLIGHT or each[0].startswith("access-control-")]
-        return [*kept, ("content-length", "0")]
+        allowed = [
+            header
+            for header in headers
+            if header[0] in _PREFLIGHT_HEADERS or header[0].startswith("access-control-")
+        ]
+        return [*allowed, ("content-length", "0")]
     if not (domain := admission.shared_domain):
         return headers
-    kept = [each for each in headers if each[0] != "set-cookie" or not _is_shared(each[1], domain)]
-    if len(kept) < len(headers):
+    allowed = [header for header in headers if header[0] != "set-cookie" or not _is_shared(header[1], domain)]
+    if len(allowed) < len(headers):
         _log.warning("dropped a cookie for the domain that all functions share; remove its Domain attribute")
-    return kept
+    return allowed
 
 
 def _is_shared(cookie: str, shared_domain: str) -> bool:

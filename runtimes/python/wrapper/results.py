@@ -1,42 +1,42 @@
-"""Results of handlers to JSON text, or to an error that names the value that is not JSON. Pure."""
+"""Serializes handler results as JSON, or reports which value is not serializable. Pure."""
 
 import json
 from collections.abc import Iterable
 from typing import Any
 
-from .call_failures import Outcome, ResultNotJson, too_long
+from .call_failures import Outcome, ResultNotJson, result_too_large
 from .context import Context
 from .events import DIRECT_SOURCE
 
 MAX_RESULT_BYTES = 8 * 1024 * 1024 - 16 * 1024
-"""The longest result of an event: the Broker takes 8 MiB, including the fields about the call."""
+"""Maximum result size for an event. The Broker's limit of 8 MiB includes the response's other fields."""
 
-MAX_WAY_CHARACTERS = 200
-"""The longest path to a value that is not JSON, in an error."""
+MAX_PATH_CHARACTERS = 200
+"""Maximum length of the path to an unserializable value in an error message."""
 
 
 def to_json(value: Any) -> str:
-    """Return a handler's result as JSON text. Raises ResultNotJson, which says what is not JSON."""
+    """Return a handler's result as JSON. Raises ResultNotJson, which names the invalid value."""
     try:
         return _encode(value)
     except (TypeError, ValueError, RecursionError) as error:
         raise ResultNotJson(
-            f"the handler's result is not JSON-serializable: {error}{_place(value)}; return dicts with "
+            f"the handler's result is not JSON-serializable: {error}{_invalid_value_path(value)}; return dicts with "
             "string keys, lists, strings, finite numbers, booleans and None"
         ) from error
 
 
-def _place(value: Any) -> str:
-    """Return the path to the first value that JSON cannot hold, empty if it is the whole value."""
-    way = ""
-    while len(way) < MAX_WAY_CHARACTERS:
+def _invalid_value_path(value: Any) -> str:
+    """Return the path to the first unserializable value; empty if it is the value itself."""
+    path = ""
+    while len(path) < MAX_PATH_CHARACTERS:
         items: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, dict) else ()
         items = enumerate(value) if isinstance(value, list | tuple) else items
         key, value = next(((key, item) for key, item in items if not _is_json(item)), (None, None))
         if key is None:
             break
-        way += f"[{key!r}]"
-    return way and f" at {way[:MAX_WAY_CHARACTERS]}"
+        path += f"[{key!r}]"
+    return path and f" at {path[:MAX_PATH_CHARACTERS]}"
 
 
 def _is_json(value: Any) -> bool:
@@ -47,9 +47,9 @@ def _is_json(value: Any) -> bool:
     return True
 
 
-def _text_of(value: object) -> str:
-    """Return times (ISO 8601) and UUIDs as the texts that JSON has for them in all languages."""
-    kinds = {(each.__module__, each.__name__) for each in type(value).__mro__}
+def _encode_special(value: object) -> str:
+    """Encode times (ISO 8601) and UUIDs as the same strings in all runtimes."""
+    kinds = {(base.__module__, base.__name__) for base in type(value).__mro__}
     if kinds & _TIMES:
         return str(value.isoformat())  # type: ignore[attr-defined]
     if ("uuid", "UUID") in kinds:
@@ -58,19 +58,19 @@ def _text_of(value: object) -> str:
 
 
 _TIMES = {("datetime", "date"), ("datetime", "time")}
-"""By their names, because these modules cost a cold start milliseconds."""
+"""Matched by name, because importing these modules would slow a cold start."""
 
 _encode = json.JSONEncoder(
-    allow_nan=False, ensure_ascii=False, separators=(",", ":"), default=_text_of
+    allow_nan=False, ensure_ascii=False, separators=(",", ":"), default=_encode_special
 ).encode
 
 
-def deliverable(context: Context, outcome: Outcome) -> Outcome:
-    """Refuse a result that the Broker would refuse, and then ask for again; direct calls have none."""
+def enforce_size_limit(context: Context, outcome: Outcome) -> Outcome:
+    """Fail a result that the Broker would reject and retry. Direct invocations have no limit."""
     text = outcome.result or ""
     if len(text) * 4 <= MAX_RESULT_BYTES or context.event.source == DIRECT_SOURCE:
         return outcome
     size = len(text.encode("utf-8", "backslashreplace"))
     if size <= MAX_RESULT_BYTES:
         return outcome
-    return Outcome(None, too_long(size, MAX_RESULT_BYTES), outcome.duration_seconds)
+    return Outcome(None, result_too_large(size, MAX_RESULT_BYTES), outcome.duration_seconds)

@@ -1,4 +1,4 @@
-"""The routes: events on POST /, health, metrics; the rest is the web. From a request to its response."""
+"""Routes requests: events on POST /, health and metrics. Everything else is a web request."""
 
 import json
 import logging
@@ -9,30 +9,30 @@ from typing import TYPE_CHECKING, Any
 from . import call_failures, dead_letters, durable, logs, pending_connections, replies
 from .call_failures import Failure, Outcome
 from .context import Context, correlation_id, new_id, parse_trace
-from .events import Call, InvalidEvent, decode, described, is_form
+from .events import InvalidEvent, Invocation, decode, envelope_for_logging, is_form
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
-from .kept_calls import KeptCalls
+from .kept_calls import InvocationRecorder
 from .main_thread import MainThread
-from .metrics import CONTENT_TYPE, OPEN_CONTENT_TYPE, Metrics, memory_mb
-from .results import deliverable
+from .metrics import CONTENT_TYPE, OPENMETRICS_CONTENT_TYPE, Metrics, memory_mb
+from .results import enforce_size_limit
 from .server import Connection
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from .durable_calls import Platform, Replays
+    from .durable_calls import InvocationVerifier, LocalReplayVerifier
     from .tracing import Tracer
 
-OWN = "/_knative-lambda"
-"""Before the paths of health and metrics in a web function."""
+RESERVED_PREFIX = "/_knative-lambda"
+"""Prefix of the health and metrics paths in an HTTP function."""
 _log = logging.getLogger("wrapper")
 _JSON = "Content-Type: application/json"
 HEALTH_PATHS = frozenset({"/health", "/healthz", "/ready", "/readyz"})
 
 
 class App:
-    """One function. Call it with a request, from any thread; it does not raise."""
+    """One function. It can be called with a request from any thread, and never raises."""
 
     def __init__(
         self,
@@ -42,21 +42,21 @@ class App:
         on_stuck: Callable[[], None],
         main_thread: MainThread,
         tracer: "Tracer | None" = None,
-        platform: "Platform | Replays | None" = None,
-        kept: KeptCalls | None = None,
+        platform: "InvocationVerifier | LocalReplayVerifier | None" = None,
+        kept: InvocationRecorder | None = None,
         web: "Callable[[App, Request, Connection], Response | None] | None" = None,
     ) -> None:
         self._web = web
-        """Answers requests of the web; None: they are refused."""
-        self.kept = kept
+        """Handles web requests. None: they are rejected."""
+        self.recorder = kept
         self._settings = settings
         self.handler = handler
-        self._platform = platform
-        """Who calls a durable function; None: it is none."""
+        self._verifier = platform
+        """Verifies durable invocations. None: the function is not durable."""
         self._tracer = tracer
         self._on_stuck = on_stuck
         self.accepting = True
-        """False: further events get 503, and it is unready; calls that run go on."""
+        """If False, new events get 503 and the instance is unready. Running invocations continue."""
         self.stuck = False
         """A handler did not end; the instance has to be replaced."""
         self.metrics = Metrics(settings.function_name, settings.function_namespace)
@@ -64,121 +64,136 @@ class App:
             handler,
             timeout_seconds=settings.timeout_seconds,
             max_concurrency=settings.max_concurrency,
-            on_stuck=self._fail,
+            on_stuck=self._handle_stuck_handler,
             main_thread=main_thread,
         )
 
-    def begin(self) -> None:
-        """Run what a web application does at its start; a handler has nothing. Raises HandlerError."""
+    def startup(self) -> None:
+        """Run a web application's startup; a no-op for a handler. Raises HandlerError."""
 
-    def end(self, seconds: float) -> None:
-        """Run what it does at its end, for at most this long."""
+    def shutdown(self, seconds: float) -> None:
+        """Run a web application's shutdown, for at most `seconds`."""
 
-    def watch(self) -> None:
-        """Get ready for calls; in another thread than the main one."""
-        self.invoker.watch()
-        pending_connections.watch(self.metrics.is_slow)
+    def start_watchers(self) -> None:
+        """Start the background watchers. Must not run in the main thread."""
+        self.invoker.start_watchdog()
+        pending_connections.watch(self.metrics.has_slow_invocation)
 
     def __call__(self, request: Request, connection: Connection) -> Response | None:
-        """Answer a request; None when it was answered early, because its time was over."""
+        """Handle a request. Return None if a timeout response has already been sent."""
         path, web = request.path, self._web
         if path == "/" and request.method == "POST" and not (web and is_form(request.headers, request.body)):
-            response = self._event(request, connection)
+            response = self._handle_event(request, connection)
             if response is None or not self._settings.report_refused:
                 return response
-            return dead_letters.with_event(response, request)
+            return dead_letters.attach_rejected_event(response, request)
         if path not in HEALTH_PATHS and path != "/metrics":
-            # Browsers ask for an icon unbidden, and the platform for OWN while a function changes its kind.
-            if web and path != "/favicon.ico" and not path.startswith(f"{OWN}/"):
+            # Browsers request an icon on their own. The platform requests RESERVED_PREFIX while a function
+            # changes its kind.
+            if web and path != "/favicon.ico" and not path.startswith(f"{RESERVED_PREFIX}/"):
                 return web(self, request, connection)
             if path == "/":
-                return problem(405, f"{request.method} / is not allowed; POST an event", "Allow: POST")
-            return problem(404, "path not found")
+                return error_response(405, f"{request.method} / is not allowed; POST an event", "Allow: POST")
+            return error_response(404, "path not found")
         if request.method not in ("GET", "HEAD"):
-            return problem(405, f"{request.method} {request.path} is not allowed", "Allow: GET, HEAD")
+            return error_response(405, f"{request.method} {request.path} is not allowed", "Allow: GET, HEAD")
         if request.path == "/metrics":
             return self._metrics(request)
         return self._health()
 
-    def _fail(self) -> None:
+    def _handle_stuck_handler(self) -> None:
         self.stuck, self.accepting = True, False
         _log.error("a handler timed out and cannot be stopped; exiting so that the instance is replaced")
         self._on_stuck()
 
     def _metrics(self, request: Request) -> Response:
-        wanted = "application/openmetrics-text" in request.headers.get("accept", "")
-        content_type = OPEN_CONTENT_TYPE if wanted else CONTENT_TYPE
-        text = self.metrics.text(open_metrics=wanted)
+        wants_openmetrics = "application/openmetrics-text" in request.headers.get("accept", "")
+        content_type = OPENMETRICS_CONTENT_TYPE if wants_openmetrics else CONTENT_TYPE
+        text = self.metrics.render(open_metrics=wants_openmetrics)
         return Response(200, (f"Content-Type: {content_type}", "Vary: Accept"), text.encode())
 
     def _health(self) -> Response:
         if self.accepting:
             return Response(200, (_JSON,), b'{"status":"healthy"}')
-        return problem(503, "a handler is stuck" if self.stuck else "shutting down")
+        return error_response(503, "a handler is stuck" if self.stuck else "shutting down")
 
-    def _event(self, request: Request, connection: Connection) -> Response | None:
+    def _handle_event(self, request: Request, connection: Connection) -> Response | None:
         received = time.time_ns() if self._tracer else 0
         try:
-            call = decode(request.headers, request.body, new_id=new_id)
+            invocation = decode(request.headers, request.body, new_id=new_id)
         except InvalidEvent as error:
-            refused = Call(described(request.headers, request.body, new_id=new_id), None)
-            return self._refuse(
-                self.context_of(request, refused, received),
+            invalid = Invocation(envelope_for_logging(request.headers, request.body, new_id=new_id), None)
+            return self._reject(
+                self.create_context(request, invalid, received),
                 call_failures.invalid_request(str(error), error.status),
             )
         if not self.accepting:
-            return self._refuse(self.context_of(request, call, received), call_failures.shutting_down())
-        left = float("inf") if call.deadline_at is None else call.deadline_at - time.time()
-        if left <= 0:
-            return self._refuse(self.context_of(request, call, received), call_failures.past_deadline())
-        if self._platform and (answer := self._beside_runs(self._platform, request, call, received)):
-            return answer
-        context = self.context_of(request, call, received, self.metrics.begin())
+            return self._reject(
+                self.create_context(request, invocation, received), call_failures.shutting_down()
+            )
+        remaining = float("inf") if invocation.deadline_at is None else invocation.deadline_at - time.time()
+        if remaining <= 0:
+            return self._reject(
+                self.create_context(request, invocation, received), call_failures.past_deadline()
+            )
+        if self._verifier and (
+            response := self._handle_non_run_event(self._verifier, request, invocation, received)
+        ):
+            return response
+        context = self.create_context(request, invocation, received, self.metrics.begin())
 
         def on_late(outcome: Outcome) -> None:
-            connection.answer_early(self._end(request, call, context, outcome))
+            connection.respond_early(self._complete(request, invocation, context, outcome))
 
-        outcome = self.invoker.call(call.data, context, on_late, connection.is_gone, within_seconds=left)
-        return None if outcome is None else self._end(request, call, context, outcome)
+        outcome = self.invoker.call(
+            invocation.data, context, on_late, connection.is_gone, within_seconds=remaining
+        )
+        return None if outcome is None else self._complete(request, invocation, context, outcome)
 
-    def _beside_runs(
-        self, platform: "Platform | Replays", request: Request, call: Call, received: int
+    def _handle_non_run_event(
+        self,
+        platform: "InvocationVerifier | LocalReplayVerifier",
+        request: Request,
+        call: Invocation,
+        received: int,
     ) -> Response | None:
-        """Answer what is no call for a run of a durable function; None: it is one."""
+        """Handle an ordinary event for a durable function. Return None for a run's invocation."""
         try:
-            if platform.calls(call.data):
+            if platform.is_genuine(call.data):
                 return None
         except OSError as error:
-            away = call_failures.platform_away(str(error))
-            return self._refuse(self.context_of(request, call, received), away)
-        return self._pass_on(self.context_of(request, call, received), call.data)
+            failure = call_failures.control_plane_unavailable(str(error))
+            return self._reject(self.create_context(request, call, received), failure)
+        return self._forward_to_control_plane(self.create_context(request, call, received), call.data)
 
-    def _pass_on(self, context: Context, data: Any) -> Response:
-        """Hand an event for a durable function to the platform."""
-        answer = durable.passed_on(context, data)
-        if answer is None:
-            return self._refuse(context, call_failures.invalid_request(durable.REFUSAL))
+    def _forward_to_control_plane(self, context: Context, data: Any) -> Response:
+        """Forward a durable function's event to the control plane."""
+        response = durable.forward_to_control_plane(context, data)
+        if response is None:
+            return self._reject(context, call_failures.invalid_request(durable.DIRECT_INVOCATION_ERROR))
         if recording := context.recording:
             recording.record(Outcome(None, None, 0.0))
             recording.finish()
-        return answer
+        return response
 
-    def _end(self, request: Request, call: Call, context: Context, outcome: Outcome) -> Response:
-        outcome = deliverable(context, outcome)
-        if self.kept:
-            self.kept.add(request, call.data, context, outcome)
-        self.count(context, outcome)
-        return self._answer(context, outcome)
+    def _complete(self, request: Request, call: Invocation, context: Context, outcome: Outcome) -> Response:
+        outcome = enforce_size_limit(context, outcome)
+        if self.recorder:
+            self.recorder.add(request, call.data, context, outcome)
+        self.record_metrics(context, outcome)
+        return self._respond(context, outcome)
 
-    def count(self, context: Context, outcome: Outcome) -> None:
-        """Count a call out."""
+    def record_metrics(self, context: Context, outcome: Outcome) -> None:
+        """Record the end of an invocation in the metrics."""
         trace = context.trace
         sampled = trace.trace_id if trace.trace_id and int(trace.flags, 16) & 1 else ""
         kind = outcome.failure.kind if outcome.failure else None
         self.metrics.end(outcome.duration_seconds, kind, sampled)
 
-    def context_of(self, request: Request, call: Call, received: int, cold_start: bool = False) -> Context:
-        """Return the context of a call, and begin its spans."""
+    def create_context(
+        self, request: Request, call: Invocation, received: int, cold_start: bool = False
+    ) -> Context:
+        """Create an invocation's context, and start its spans."""
         headers, envelope = request.headers, call.envelope
         ids = (headers.get("x-correlation-id"), envelope.extensions.get("correlationid"), call.correlation_id)
         context = Context(
@@ -193,28 +208,28 @@ class App:
         if self._tracer:
             self._tracer.begin(context, received)
         if self._settings.report_context and isinstance(call.data, dict):
-            found = call.data.get("contextId")
-            context.context_id = found if isinstance(found, str) else ""
+            context_id = call.data.get("contextId")
+            context.context_id = context_id if isinstance(context_id, str) else ""
         return context
 
-    def _refuse(self, context: Context, failure: Failure) -> Response:
+    def _reject(self, context: Context, failure: Failure) -> Response:
         self.metrics.error(failure.kind)
-        return self._answer(context, Outcome(None, failure, 0.0))
+        return self._respond(context, Outcome(None, failure, 0.0))
 
-    def _answer(self, context: Context, outcome: Outcome) -> Response:
+    def _respond(self, context: Context, outcome: Outcome) -> Response:
         recording = context.recording
         if recording:
             recording.record(outcome)
         log_outcome(context, outcome)
         debug = self._settings.log_level == "debug"
-        response = replies.reply(context, outcome, memory_used_mb=memory_mb(), debug=debug)
+        response = replies.build_reply(context, outcome, memory_used_mb=memory_mb(), debug=debug)
         if recording:
             recording.finish()
         return response
 
 
 def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None = None) -> None:
-    """Write the last line of a call; `http` has method, path and status of a request of the web."""
+    """Log an invocation's last line. `http` has the method, path and status of a web request."""
     failure, duration = outcome.failure, round(outcome.duration_seconds * 1000, 3)
     if failure is None:
         logs.log_success(context, duration, http)
@@ -227,6 +242,6 @@ def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None 
     logs.log_failure(context, **extra)
 
 
-def problem(status: int, message: str, *headers: str) -> Response:
-    """Return an answer that says what is wrong."""
+def error_response(status: int, message: str, *headers: str) -> Response:
+    """Return a JSON error response."""
     return Response(status, (_JSON, *headers), json.dumps({"error": message}).encode())

@@ -1,7 +1,7 @@
-"""The sockets and threads around `http11`: a thread a connection, requests of one connection in order.
+"""A threaded HTTP server around `http11`, with one thread per connection.
 
-Threads, not an event loop: handlers are mostly synchronous, a function serves a few requests at a time, and
-asyncio alone would double the start. Slow and silent peers are timed out; a full house answers 503.
+It uses threads because handlers are mostly synchronous, concurrency is low, and asyncio alone would double
+the startup time. Slow and idle peers time out. Connections above the limit get 503.
 """
 
 import contextlib
@@ -25,7 +25,7 @@ _log = logging.getLogger("wrapper.server")
 Application = Callable[[Request, "Connection"], Response | None]
 
 _STOP = b"\0"
-"""On the wake-up pipe; other bytes are numbers of signals, whose handlers have their own say."""
+"""The stop byte on the wake-up pipe. Other bytes are signal numbers."""
 _UNVERIFIED_BODIES = 4
 """All unverified bodies together may take as much memory as this many of the largest size."""
 _SMALL_BODY_BYTES = 64 * 1024
@@ -33,7 +33,7 @@ _SMALL_BODY_BYTES = 64 * 1024
 
 
 class Limits(NamedTuple):
-    """How long a peer may take, in seconds, and how much it may send."""
+    """Timeouts in seconds, and size limits."""
 
     idle_seconds: float = 120.0
     """Between two requests of a connection."""
@@ -44,38 +44,37 @@ class Limits(NamedTuple):
     write_seconds: float = 30.0
     linger_seconds: float = 30.0
     linger_idle_seconds: float = 1.0
-    """How long a refused peer's remaining bytes are read away, so that it gets to read why: in all, and while
-    nothing comes."""
+    """Total and idle time limits for discarding a rejected peer's input, so it can read the response."""
     max_body_bytes: int = 10 * 1024 * 1024
     max_connections: int = 512
 
 
 class Admission(NamedTuple):
-    """The conditions on which a request is served, decided on its headers."""
+    """The conditions under which a request is served, determined from its headers."""
 
     shared_domain: str = ""
     """The domain that the response must not set cookies for; empty: none."""
     address_header: str = ""
     """The header in which a trusted gateway puts the client's address; empty: none."""
     is_preflight: bool = False
-    """It is an unauthenticated CORS preflight: only the status and CORS headers of the response are sent."""
+    """An unauthenticated CORS preflight: only the response's status and CORS headers are sent."""
     verify: Callable[[bytes], Response | None] | None = None
     """Checks the body, and returns the rejection if it is not authentic."""
 
 
 class Connection:
-    """One peer. An application may answer its request from another thread, while its own is held up."""
+    """A client connection. Another thread can respond while the connection's own is blocked."""
 
     def __init__(self, sock: socket.socket, limits: Limits, on_end: "Callable[[Connection], None]") -> None:
         self.socket = sock
         self.idle = True
         self.admission = Admission()
-        """That of the request that is being served."""
+        """The admission of the current request."""
         self.unverified_bytes = 0
         """Received bytes of a body whose signature is not checked yet."""
         self._on_end = on_end
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # The kernel's own limits: with Python's, each call of the socket would be two or three.
+        # Use kernel timeouts. Python's would double or triple the number of system calls.
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _timeval(limits.idle_seconds))
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(limits.write_seconds))
 
@@ -84,12 +83,12 @@ class Connection:
         """Its address and port."""
         try:
             host, port = self.socket.getpeername()[:2]
-        except OSError:  # it has gone
+        except OSError:  # The peer has disconnected.
             return "", 0
         return host.removeprefix("::ffff:"), port
 
     def is_gone(self) -> bool:
-        """Return whether the peer has ended the connection, and waits for no answer."""
+        """Return whether the peer has closed the connection."""
         try:
             return not self.socket.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
         except BlockingIOError:
@@ -97,21 +96,21 @@ class Connection:
         except OSError:
             return True
 
-    def answer_early(self, response: Response | None) -> None:
-        """Answer the request that is being served, as the last one: the application returns None for it.
+    def respond_early(self, response: Response | None) -> None:
+        """Send the connection's final response. The application must then return None.
 
-        None breaks off an answer that has begun.
+        A response of None aborts a response that has already started.
         """
         if response is None or _send_quietly(self.socket, response):
-            _shut(self.socket, socket.SHUT_WR)
+            _shutdown_quietly(self.socket, socket.SHUT_WR)
         self._on_end(self)
 
 
 class Server:
-    """Serves one application on one address until `stop`; then lets the requests in flight finish.
+    """Serves one application on one address until `stop`, then drains in-flight requests.
 
-    The application is called from many threads at once and must not raise. It gets the connection for
-    `answer_early`; when it used that, it returns None. `admit` sees each request before its body is read.
+    The application is called from many threads at once and must not raise. If it uses the connection's
+    `respond_early`, it returns None. `admit` sees each request before its body is read.
     """
 
     def __init__(
@@ -134,7 +133,7 @@ class Server:
         self._draining = False
         self._listener = _listen(host, port)
         self.port: int = self._listener.getsockname()[1]
-        """The bound port; of interest when the port asked for was 0."""
+        """The bound port, which is useful if port 0 was requested."""
         self._stops = _STOP
         self.stopped_by = 0
         """The signal that stopped it, if one did."""
@@ -145,61 +144,61 @@ class Server:
             os.write(self._wake_writer, _STOP)
 
     def stop_on(self, handlers: Mapping[signal.Signals, Any]) -> None:
-        """Let these signals stop the server; for the main thread. Forked processes get the handlers given.
+        """Stop the server on these signals. Call this from the main thread.
 
-        The kernel may hand a signal to any thread, and Python's handlers run in the main one when that next
-        wakes: the wake-up descriptor makes sure that the server hears of it at once. It would also hear of
-        the signals of forked processes, so these come late until it is undone there.
+        The kernel may deliver a signal to any thread, but Python runs handlers only when the main thread
+        wakes. The wake-up descriptor notifies the server immediately. A forked child would also write to it,
+        so signals are blocked during a fork, until the child has restored the given handlers.
         """
         self._stops = bytes((*_STOP, *handlers))
         signal.set_wakeup_fd(self._wake_writer, warn_on_full_buffer=False)
-        for number in handlers:
-            signal.signal(number, self._stop_by)
+        for signal_number in handlers:
+            signal.signal(signal_number, self._handle_signal)
 
-        def undo() -> None:
+        def restore_in_child() -> None:
             signal.set_wakeup_fd(-1)
-            for number, handler in handlers.items():
-                if signal.getsignal(number) == self._stop_by:
-                    signal.signal(number, handler)
-            hear()
+            for signal_number, handler in handlers.items():
+                if signal.getsignal(signal_number) == self._handle_signal:
+                    signal.signal(signal_number, handler)
+            unblock()
 
-        def hear() -> None:
+        def unblock() -> None:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, handlers)
 
         os.register_at_fork(
             before=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, handlers),
-            after_in_parent=hear,
-            after_in_child=undo,
+            after_in_parent=unblock,
+            after_in_child=restore_in_child,
         )
 
-    def _stop_by(self, number: int, _frame: FrameType | None) -> None:
+    def _handle_signal(self, number: int, _frame: FrameType | None) -> None:
         self.stopped_by = number
         self.stop()
 
     def serve(self) -> None:
-        """Accept connections until `stop`; on return nothing new is accepted and idle peers are let go."""
+        """Accept connections until `stop`. Then stop listening and close idle connections."""
         poller = select.poll()
         poller.register(self._listener, select.POLLIN)
         poller.register(self._wake_reader, select.POLLIN)
         stopped = False
         while not stopped:
             if self._wake_reader in {fd for fd, _ in poller.poll()}:
-                stopped = any(each in self._stops for each in os.read(self._wake_reader, 4096))
+                stopped = any(byte in self._stops for byte in os.read(self._wake_reader, 4096))
             self._accept_all()
         self._listener.close()
         with self._lock:
             self._draining = True
             for connection in self._connections:
                 if connection.idle:
-                    _shut(connection.socket, socket.SHUT_RD)
+                    _shutdown_quietly(connection.socket, socket.SHUT_RD)
 
     def close(self) -> None:
-        """Free what `stop` needs; to be called last, after `serve` returned."""
+        """Close the wake-up pipe. Call this last, after `serve` has returned."""
         os.close(self._wake_reader)
         os.close(self._wake_writer)
 
     def drain(self, timeout_seconds: float) -> bool:
-        """Wait until every connection is closed; False when that took longer than the time given."""
+        """Wait until every connection is closed. Return False on timeout."""
         with self._closed:
             return self._closed.wait_for(lambda: not self._connections, timeout_seconds)
 
@@ -218,7 +217,7 @@ class Server:
         with self._lock:
             full = len(self._connections) >= self._limits.max_connections
             if not full:
-                connection = Connection(sock, self._limits, self._forget)
+                connection = Connection(sock, self._limits, self._unregister)
                 self._connections.add(connection)
         if full:
             sock.settimeout(0.1)
@@ -230,30 +229,30 @@ class Server:
     def _run(self, connection: Connection) -> None:
         sock = connection.socket
         try:
-            self._converse(connection)
+            self._serve_connection(connection)
         except BadRequest as error:
             _log.info("a request was rejected", extra={"status": error.status, "error": error.message})
             headers = ("Content-Type: text/plain; charset=utf-8",)
-            self._refuse(sock, Response(error.status, headers, f"{error.message}\n".encode()))
+            self._reject(sock, Response(error.status, headers, f"{error.message}\n".encode()))
         except OSError as error:
             _log.debug("a connection closed early", extra={"error": str(error)})
         finally:
-            self._forget(connection)
+            self._unregister(connection)
             sock.close()
 
-    def _forget(self, connection: Connection) -> None:
+    def _unregister(self, connection: Connection) -> None:
         with self._closed:
             self._connections.discard(connection)
             self._closed.notify_all()
 
-    def _converse(self, connection: Connection) -> None:
+    def _serve_connection(self, connection: Connection) -> None:
         reader = RequestReader(max_body_bytes=self._limits.max_body_bytes)
         while (head := self._read_head(connection, reader)) is not None:
             head_only, admission = head.method == "HEAD", self._admit(head)
             if isinstance(admission, Admission):
                 response = self._respond(connection, reader, admission)
             elif has_body(head.headers):
-                self._refuse(connection.socket, admission, head_only=head_only)
+                self._reject(connection.socket, admission, head_only=head_only)
                 return
             else:
                 reader.next_request()
@@ -263,7 +262,8 @@ class Server:
             keep_alive = head.keep_alive and not self._draining
             if response is not SENT:
                 connection.socket.sendall(encode(response, keep_alive=keep_alive, head_only=head_only))
-            # `serve` sets `_draining` first and then reads `idle`: one of the two threads ends the peer.
+            # `serve` sets `_draining` before it reads `idle`, so one of the two threads closes the
+            # connection.
             connection.idle = True
             if not keep_alive or self._draining:
                 return
@@ -280,19 +280,19 @@ class Server:
             return rejection
         if not admission.is_preflight:
             return self._application(request, connection)
-        # The response ends with its headers, but the application may go on: no request must wait for that.
+        # The response ends with its headers, but the application may continue. No request must wait for it.
         response = self._application(request._replace(keep_alive=False), connection)
         if response is not None and response is not SENT:
             _send_quietly(connection.socket, response)
         return None
 
     def _read_head(self, connection: Connection, reader: RequestReader) -> Request | None:
-        """Return the next request without its body, None when the peer has ended or stays silent."""
+        """Return the next request without its body; None if the peer has closed or is idle."""
         sock = connection.socket
-        if not reader.in_head:  # else the peer did not wait for its answer
+        if not reader.in_head:  # Otherwise the peer has pipelined its next request.
             try:
                 data = sock.recv(65536)
-            except BlockingIOError:  # its idle time is over
+            except BlockingIOError:  # The idle timeout has passed.
                 return None
             if not data:
                 return None
@@ -302,13 +302,13 @@ class Server:
             return head
         deadline = time.monotonic() + self._limits.head_seconds
         while (head := reader.next_head()) is None:
-            if not _receive_piece(sock, reader, deadline, "head"):
+            if not _receive_chunk(sock, reader, deadline, "head"):
                 return None
         sock.settimeout(None)
         return head
 
     def _read_body(self, connection: Connection, reader: RequestReader) -> Request | None:
-        """Wait for the rest of a request; None when the peer has ended."""
+        """Wait for the rest of a request; None if the peer has closed the connection."""
         sock, limits, is_unverified = connection.socket, self._limits, bool(connection.admission.verify)
         deadline = time.monotonic() + (
             limits.unverified_body_seconds if is_unverified else limits.body_seconds
@@ -317,7 +317,7 @@ class Server:
             sock.sendall(CONTINUE)
         try:
             while (request := reader.next_request()) is None:
-                if not (size := _receive_piece(sock, reader, deadline, "body")):
+                if not (size := _receive_chunk(sock, reader, deadline, "body")):
                     return None
                 if is_unverified:
                     self._count_unverified(connection, size)
@@ -334,22 +334,22 @@ class Server:
         connection.unverified_bytes += size
         if connection.unverified_bytes > _SMALL_BODY_BYTES:
             with self._lock:
-                total = sum(each.unverified_bytes for each in self._connections)
+                total = sum(other.unverified_bytes for other in self._connections)
             if total > _UNVERIFIED_BODIES * self._limits.max_body_bytes:
                 raise BadRequest(503, "too many large signed requests are arriving; retry later")
 
-    def _refuse(self, sock: socket.socket, response: Response, *, head_only: bool = False) -> None:
-        """Send the last response, and discard what the peer still sends so that it gets to read it."""
+    def _reject(self, sock: socket.socket, response: Response, *, head_only: bool = False) -> None:
+        """Send the final response, and discard the peer's remaining input so that it can read it."""
         idle, deadline = self._limits.linger_idle_seconds, time.monotonic() + self._limits.linger_seconds
         sock.settimeout(self._limits.linger_seconds)
         if _send_quietly(sock, response, head_only=head_only):
-            _shut(sock, socket.SHUT_WR)
+            _shutdown_quietly(sock, socket.SHUT_WR)
             with contextlib.suppress(OSError):
                 while _receive_until(sock, min(deadline, time.monotonic() + idle)):
                     pass
 
 
-def _receive_piece(sock: socket.socket, reader: RequestReader, deadline: float, part: str) -> int:
+def _receive_chunk(sock: socket.socket, reader: RequestReader, deadline: float, part: str) -> int:
     """Pass the next bytes to the reader and return their number, 0 at the peer's end. Raises BadRequest."""
     data = _receive_until(sock, deadline)
     if data is None:
@@ -383,12 +383,12 @@ def _listen(host: str, port: int) -> socket.socket:
 
 def _timeval(seconds: float) -> bytes:
     """Return C's struct timeval."""
-    whole = int(seconds)
-    return struct.pack("@ll", whole, int((seconds - whole) * 1e6) or int(whole == 0))
+    whole_seconds = int(seconds)
+    return struct.pack("@ll", whole_seconds, int((seconds - whole_seconds) * 1e6) or int(whole_seconds == 0))
 
 
 def _receive_until(sock: socket.socket, deadline: float) -> bytes | None:
-    """Return the bytes that arrived, none at the peer's end; None if the deadline (monotonic) passed."""
+    """Return the received bytes, empty at EOF; None if the monotonic deadline has passed."""
     remaining = deadline - time.monotonic()
     if remaining <= 0:
         return None
@@ -407,6 +407,6 @@ def _send_quietly(sock: socket.socket, response: Response, *, head_only: bool = 
     return True
 
 
-def _shut(sock: socket.socket, how: int) -> None:
+def _shutdown_quietly(sock: socket.socket, how: int) -> None:
     with contextlib.suppress(OSError):
         sock.shutdown(how)

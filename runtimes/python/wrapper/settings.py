@@ -8,7 +8,7 @@ from typing import NamedTuple
 LOG_LEVELS = ("debug", "info", "warning", "error")
 _MIN_DRAIN_SECONDS = 30.0
 _REPLY_SECONDS = 5.0
-"""Time after a call's time limit in which its timeout response is sent."""
+"""Time allowed after an invocation's timeout for sending the timeout response."""
 _WEB = "web:"
 _LEVEL_ALIASES = {"warn": "warning"}
 _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?", re.ASCII | re.IGNORECASE)
@@ -30,16 +30,16 @@ class Settings(NamedTuple):
     handler: str = "parser.handler"
     """HANDLER: `module.function`; see handlers.py for the fallbacks."""
     web: bool = False
-    """Whether HANDLER begins with `web:`: the function answers requests, see `web_routes.py`."""
+    """Whether HANDLER starts with `web:`, which marks an HTTP function; see `web_routes.py`."""
     host: str = ""
     """HOST: the address to listen on; empty: all IPv4 and IPv6 addresses."""
     port: int = 8080
     timeout_seconds: float = 60.0
-    """TIMEOUT_SECONDS: how long one call of the handler may take; at most a week, as for a run as a Job."""
+    """TIMEOUT_SECONDS: the time limit of one invocation. It is at most a week, as for a Job."""
     drain_seconds: float = 65.0
     """DRAIN_SECONDS: how long requests in flight may take to finish after SIGTERM."""
     max_concurrency: int = 100
-    """MAX_CONCURRENCY: handler calls at one time; further ones wait, at most their time limit."""
+    """MAX_CONCURRENCY: the limit of concurrent invocations. Others wait, at most for their timeout."""
     max_body_bytes: int = 10 * 1024 * 1024
     """MAX_BODY_BYTES: the largest request body."""
     log_level: str = "info"
@@ -47,14 +47,13 @@ class Settings(NamedTuple):
     """HANDLER_EVENT: the first argument of handlers. `data`: the event's data, as for all new functions;
     `mixed`: see `mixed_events.py`."""
     durable: str = "false"
-    """DURABLE: `true`: the platform calls the handler for a run that it keeps, see `durable.py`; `replays`:
-    the handler is only asked what it would do."""
+    """DURABLE: `true` for a durable function (see `durable.py`); `replays` if it only runs replay checks."""
     durable_url: str = ""
-    """AWS_ENDPOINT_URL_LAMBDA: where the service keeps durable runs."""
+    """AWS_ENDPOINT_URL_LAMBDA: the control plane's endpoint for durable runs."""
     report_context: bool = False
     """REPORT_CONTEXT: replies contain the event's `contextId`, and reach the scheduler after failures too."""
     report_refused: bool = False
-    """REPORT_REFUSED: replies that refuse an event for good contain it, for the dead letter sink."""
+    """REPORT_REFUSED: responses that permanently reject an event embed it, for the dead-letter sink."""
 
 
 def settings_from(environ: Mapping[str, str]) -> Settings:
@@ -93,8 +92,8 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
     return settings
 
 
-def sends_spans(environ: Mapping[str, str]) -> bool:
-    """Say whether there is a collector; `tracing` reads the rest."""
+def is_tracing_enabled(environ: Mapping[str, str]) -> bool:
+    """Return whether a collector is configured. `tracing` reads the other variables."""
     endpoints = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
     return environ.get("OTEL_SDK_DISABLED", "").lower() != "true" and any(map(environ.get, endpoints))
 
@@ -123,10 +122,10 @@ class _Reader:
         self.problems.append(f"{name} is {text!r}; expected a number from {low} to {high}")
         return default
 
-    def choice(self, name: str, default: str, *others: str) -> str:
+    def choice(self, name: str, default: str, *alternatives: str) -> str:
         text = self._environ.get(name) or default
-        if text not in (default, *others):
-            self.problems.append(f"{name} is {text!r}; allowed values: {', '.join((default, *others))}")
+        if text not in (default, *alternatives):
+            self.problems.append(f"{name} is {text!r}; allowed values: {', '.join((default, *alternatives))}")
         return text
 
     def flag(self, name: str) -> bool:

@@ -1,4 +1,4 @@
-"""The end of an instance: calls finish, then what the parser's own code has left to do, each for its time."""
+"""Graceful shutdown: drains invocations, then runs the function's cleanup, with time limits."""
 
 import atexit
 import logging
@@ -18,64 +18,64 @@ if TYPE_CHECKING:
     from .tracing import Tracer
 
 SPANS_SECONDS = 2.0
-"""How long a collector may hold up the end for the last spans."""
+"""Time allowed for exporting the last spans."""
 THREADS_SECONDS = 2.0
-"""How long threads of the parser may hold up the end of the process."""
+"""How long the function's threads may delay the exit."""
 HOOKS_SECONDS = 25.0
-"""How long its exit hooks may, after that. Kubernetes' own patience may end sooner."""
+"""Additional time for its exit hooks. Kubernetes' grace period may end sooner."""
 
 _log = logging.getLogger("wrapper")
 
 
-def leave(_signal: int, _frame: FrameType | None) -> None:
-    """Nothing is served yet, so nothing has to be finished."""
+def exit_immediately(_signal: int, _frame: FrameType | None) -> None:
+    """Handle SIGTERM during startup, when there is nothing to drain."""
     os._exit(0)
 
 
-def finish(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds: float) -> int:
-    """Let calls finish, once no more are accepted; return the exit status."""
+def drain(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds: float) -> int:
+    """Stop accepting invocations, wait for running ones, and return the exit status."""
     app.accepting = False
-    latest = time.monotonic() + drain_seconds
+    deadline = time.monotonic() + drain_seconds
     drained = server.drain(drain_seconds)
     if not drained:
         _log.error("requests were still in flight when the drain timeout expired")
-    app.end(latest - time.monotonic())
-    if app.kept:
-        app.kept.flush()
+    app.shutdown(deadline - time.monotonic())
+    if app.recorder:
+        app.recorder.flush()
     if tracer:
         tracer.close(SPANS_SECONDS)
     _log.info("stopped")
     return 0 if drained and not app.stuck else 1
 
 
-def own_handler(number: int) -> Any:
-    """Return the handler of a signal as it is without the wrapper."""
+def original_handler(number: int) -> Any:
+    """Return the handler that a signal would have without the wrapper."""
     handler = signal.getsignal(number)
-    return signal.SIG_DFL if handler is leave else handler
+    return signal.SIG_DFL if handler is exit_immediately else handler
 
 
-def hand_on(number: int, handler: Any) -> None:
-    """Call the handler that the parser's module has set for a signal, now that no call needs anything."""
+def call_function_handler(number: int, handler: Any) -> None:
+    """Call the signal handler that the function's module installed, after draining."""
     if not callable(handler) or handler is signal.default_int_handler:
         return
     try:
         handler(number, None)
-    except SystemExit:  # what most of them end with
+    except SystemExit:  # Most handlers end with sys.exit.
         return
     except Exception:
         _log.exception("the function's signal handler failed")
 
 
-def end(status: int) -> NoReturn:
-    """End the process, even when the parser's own threads do not want to end."""
+def exit_process(status: int) -> NoReturn:
+    """Exit the process, even if the function's threads are still running."""
     logs.flush()
     threads_ended = threading.Event()
     atexit.register(threads_ended.set)  # the last hook is the first to run
 
-    def end_late() -> None:
+    def force_exit() -> None:
         if threads_ended.wait(THREADS_SECONDS):
             time.sleep(HOOKS_SECONDS)
         os._exit(status)
 
-    threading.Thread(target=end_late, daemon=True).start()
+    threading.Thread(target=force_exit, daemon=True).start()
     sys.exit(status)

@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 
 class _Node:
-    """A prefix of some of the strings. Its children are made when the search first reaches it."""
+    """A prefix of some of the strings. Its children are created when the search first reaches it."""
 
     __slots__ = ("children", "depth", "fallback", "match", "strings")
 
@@ -22,7 +22,7 @@ class _Node:
         """Length of the longest string that the prefix ends with."""
 
     def expand(self) -> "dict[str, _Node]":
-        """Make the children."""
+        """Create the children."""
         self.children = children = dict[str, _Node]()
         for string in self.strings:
             character = string[self.depth]

@@ -1,12 +1,12 @@
-"""Spans of calls, sent over OTLP. Loaded only where an endpoint is set.
+"""Exports invocation spans over OTLP. Imported only if an endpoint is configured.
 
-A sampled call is `receive_cloudevent`, and below it `parse_event`, `handler_execution` and `build_response`.
-The call itself only makes ids and reads the clock; a thread of the tracer makes the JSON and sends it. Spans
-that the collector does not accept are dropped: no call waits for them or fails. OpenTelemetry's SDK is not
-used: its import takes 0.17 seconds of a start, and the parser may need another version of it.
+A sampled invocation has the span `receive_cloudevent`, with the children `parse_event`, `handler_execution`
+and `build_response`. The invocation only generates IDs and reads the clock. A background thread encodes and
+sends the spans. Spans that the collector does not accept are dropped, so no invocation waits or fails.
 
-The variables are OpenTelemetry's (configuration/sdk-environment-variables.md and protocol/exporter.md of its
-specification), the form is OTLP/HTTP's in JSON (docs/specification.md of opentelemetry-proto).
+The OpenTelemetry SDK is not used: importing it takes 0.17 seconds, and the function may need another version.
+The variables follow the OpenTelemetry specification (configuration/sdk-environment-variables.md and
+protocol/exporter.md). The format is OTLP/HTTP JSON (docs/specification.md of opentelemetry-proto).
 """
 
 import collections
@@ -26,14 +26,14 @@ from .events import DIRECT_SOURCE
 from .settings import Settings
 
 BATCH_SECONDS = 1.0
-"""How long the first call of a batch waits for others."""
-BATCH_CALLS = 128
-MAX_CALLS = 2048
-"""Calls that wait to be sent; further ones are dropped."""
+"""Maximum time to wait for a batch to fill."""
+BATCH_SIZE = 128
+MAX_QUEUE_SIZE = 2048
+"""Maximum number of queued invocations. Further ones are dropped."""
 SEND_SECONDS = 5.0
-"""How long a collector may be silent."""
+"""Timeout for the collector."""
 MAX_CHARACTERS = 128
-"""The longest attribute of an event that is sent; the text of an error may have twice as many."""
+"""Maximum length of an exported attribute. An error message may be twice as long."""
 
 _INTERNAL, _SERVER, _ERROR = ',"kind":1', 2, 2
 _log = logging.getLogger("wrapper")
@@ -43,14 +43,14 @@ Attributes = Mapping[str, str | bool]
 
 @dataclass(slots=True)
 class Recording:
-    """The spans of one sampled call; times are in nanoseconds since 1970."""
+    """The spans of one sampled invocation. Times are Unix timestamps in nanoseconds."""
 
     tracer: "Tracer"
     trace: Trace
     """Its span id is that of the handler's span."""
     span_id: str
     parent_id: str
-    """The sender's span; empty if the trace begins with the call."""
+    """The sender's span; empty if the trace starts with this invocation."""
     attributes: Attributes
     received: int
     parsed: int
@@ -59,115 +59,120 @@ class Recording:
     handler_ns: int = 0
     """How long the handler ran; 0: it was not called."""
     error: tuple[str, str] | None = None
-    """Type and text."""
+    """Type and message."""
 
     def record(self, outcome: Outcome) -> None:
-        """Record the outcome of the call, as soon as that is known."""
+        """Record the invocation's outcome as soon as it is known."""
         self.handled, failure = time.time_ns(), outcome.failure
-        if failure is None or failure.status != 503:  # for want of a place, after a wait
+        # After a 503, the duration is the wait for a concurrency slot.
+        if failure is None or failure.status != 503:
             self.handler_ns = int(outcome.duration_seconds * 1e9)
         if failure is not None:
             self.error = failure.kind, failure.message[: 2 * MAX_CHARACTERS]
 
     def finish(self) -> None:
-        """Queue the spans to be sent, once the reply is made."""
+        """Queue the spans for export, once the response is built."""
         self.replied_at = time.time_ns()
-        self.tracer.take(self)
+        self.tracer.enqueue(self)
 
 
 @dataclass(frozen=True)
 class Sampler:
-    """Decides which calls are sampled: OpenTelemetry's samplers that need no server."""
+    """Decides which invocations are sampled. Supports OpenTelemetry's local samplers."""
 
     follows: bool
     """Follow the sampled flag of an incoming `traceparent`."""
     share: float
     """The share of all other traces that is sampled, chosen by their ids."""
 
-    def wants(self, trace: Trace, trace_id: str) -> bool:
-        """Return whether to sample a call with this incoming trace, in the trace of this id."""
+    def should_sample(self, trace: Trace, trace_id: str) -> bool:
+        """Return whether to sample an invocation, given its incoming trace and its trace ID."""
         if trace.trace_id and self.follows:
             return bool(int(trace.flags, 16) & 1)
         return int(trace_id[16:], 16) < self.share * 2**64
 
 
 class Tracer:
-    """Takes calls from any thread, and sends them from one of its own."""
+    """Collects recordings from any thread, and exports them in a background thread."""
 
     def __init__(self, url: str, headers: Mapping[str, str], resource: Attributes, sampler: Sampler) -> None:
         self._url = url
         self._headers = {**headers, "Content-Type": "application/json"}
         self._resource = _attributes(resource)
         self._sampler = sampler
-        self._waiting: collections.deque[Recording] = collections.deque()
-        self._something, self._enough = threading.Event(), threading.Event()
+        self._queue: collections.deque[Recording] = collections.deque()
+        self._has_pending, self._batch_full = threading.Event(), threading.Event()
         self._closing = self._failing = False
         self._thread = threading.Thread(target=self._send_forever, name="spans", daemon=True)
         self._thread.start()
 
     def begin(self, context: Context, received: int) -> None:
-        """Give a call a span below its sender's; the handler propagates its own."""
-        before = context.trace
-        trace_id = before.trace_id or os.urandom(16).hex()
-        sampled = self._sampler.wants(before, trace_id)
-        own, handler, flags = _new_id(), _new_id(), "01" if sampled else "00"
-        context.trace = Trace(f"00-{trace_id}-{handler}-{flags}", trace_id, handler, flags, before.tracestate)
+        """Start an invocation's span as a child of the sender's. The handler propagates its own span."""
+        parent = context.trace
+        trace_id = parent.trace_id or os.urandom(16).hex()
+        sampled = self._sampler.should_sample(parent, trace_id)
+        span_id, handler_span_id, flags = _new_id(), _new_id(), "01" if sampled else "00"
+        context.trace = Trace(
+            f"00-{trace_id}-{handler_span_id}-{flags}", trace_id, handler_span_id, flags, parent.tracestate
+        )
         if sampled:
-            told = _described(context)
+            attributes = _span_attributes(context)
             context.recording = Recording(
-                self, context.trace, own, before.span_id, told, received, time.time_ns()
+                self, context.trace, span_id, parent.span_id, attributes, received, time.time_ns()
             )
 
-    def take(self, recording: Recording) -> None:
-        """Queue the spans of a call, unless too many are waiting."""
-        if len(self._waiting) < MAX_CALLS:
-            self._waiting.append(recording)
-        if not self._something.is_set():
-            self._something.set()
-        if len(self._waiting) >= BATCH_CALLS and not self._enough.is_set():
-            self._enough.set()
+    def enqueue(self, recording: Recording) -> None:
+        """Queue an invocation's spans, unless the queue is full."""
+        if len(self._queue) < MAX_QUEUE_SIZE:
+            self._queue.append(recording)
+        if not self._has_pending.is_set():
+            self._has_pending.set()
+        if len(self._queue) >= BATCH_SIZE and not self._batch_full.is_set():
+            self._batch_full.set()
 
     def close(self, seconds: float) -> None:
         """Send the queued spans, for at most this long."""
         self._closing = True
-        self._enough.set()
-        self._something.set()
+        self._batch_full.set()
+        self._has_pending.set()
         self._thread.join(seconds)
 
     def _send_forever(self) -> None:
         while not self._closing:
-            self._something.wait()
-            self._enough.wait(BATCH_SECONDS)
-            self._something.clear()
-            self._enough.clear()
-            self._send_waiting()
-        self._send_waiting()
+            self._has_pending.wait()
+            self._batch_full.wait(BATCH_SECONDS)
+            self._has_pending.clear()
+            self._batch_full.clear()
+            self._flush()
+        self._flush()
 
-    def _send_waiting(self) -> None:
-        """Send the calls that are queued now; later ones begin a new batch."""
-        calls = [self._waiting.popleft() for _ in range(len(self._waiting))]
-        for at in range(0, len(calls), BATCH_CALLS):
-            self._send(calls[at : at + BATCH_CALLS])
+    def _flush(self) -> None:
+        """Send the queued recordings. Later ones start a new batch."""
+        recordings = [self._queue.popleft() for _ in range(len(self._queue))]
+        for offset in range(0, len(recordings), BATCH_SIZE):
+            self._send(recordings[offset : offset + BATCH_SIZE])
 
-    def _send(self, calls: Sequence[Recording]) -> None:
-        spans = ",".join(span for call in calls for span in _spans(call))
+    def _send(self, recordings: Sequence[Recording]) -> None:
+        spans = ",".join(span for recording in recordings for span in _spans(recording))
         scope = f'{{"scope":{{"name":"knative-lambda"}},"spans":[{spans}]}}'
         resource = f'{{"attributes":{self._resource}}}'
         body = f'{{"resourceSpans":[{{"resource":{resource},"scopeSpans":[{scope}]}}]}}'
         try:
             self._post(body.encode("utf-8", "replace"))
             self._failing = False
-        except Exception as error:  # calls go on, and the next spans are tried
+        except Exception as error:  # Invocations must continue, and the next batch is still attempted.
             if not self._failing:
                 _log.warning("spans were dropped", extra={"endpoint": self._url, "error": str(error)})
             self._failing = True
 
     def _post(self, body: bytes) -> None:
-        import http.client  # no start has to wait for it
+        import http.client  # Imported lazily, to keep startup fast.
 
         url = urlsplit(self._url)
-        kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
-        connection = kind(url.hostname or "", url.port, timeout=SEND_SECONDS)
+        connection_class = (
+            http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+        )
+        connection = connection_class(url.hostname or "", url.port, timeout=SEND_SECONDS)
         try:
             connection.request("POST", url.path or "/", body, self._headers)
             status = connection.getresponse().status
@@ -178,27 +183,30 @@ class Tracer:
 
 
 def create(environ: Mapping[str, str], settings: Settings) -> Tracer | None:
-    """Return the tracer that the environment describes; None, and a line in the log, if there can be none."""
+    """Return the tracer that the environment configures. Logs and returns None if it is invalid."""
     url = environ.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
     url = url or f"{environ.get('OTEL_EXPORTER_OTLP_ENDPOINT', '').rstrip('/')}/v1/traces"
-    if _of_traces(environ, "PROTOCOL") == "grpc" or not url.startswith(("http://", "https://")):
+    if _exporter_variable(environ, "PROTOCOL") == "grpc" or not url.startswith(("http://", "https://")):
         _log.warning(
             "span export is disabled: it requires OTLP over HTTP and an http(s) URL", extra={"endpoint": url}
         )
         return None
     return Tracer(
-        url, _pairs(_of_traces(environ, "HEADERS")), _resource(environ, settings), _sampler(environ)
+        url,
+        _parse_pairs(_exporter_variable(environ, "HEADERS")),
+        _resource(environ, settings),
+        _sampler(environ),
     )
 
 
-def _of_traces(environ: Mapping[str, str], name: str) -> str:
+def _exporter_variable(environ: Mapping[str, str], name: str) -> str:
     """Return a variable of the exporter; the one for traces alone takes precedence."""
     names = (f"OTEL_EXPORTER_OTLP_TRACES_{name}", f"OTEL_EXPORTER_OTLP_{name}")
-    return next((environ[each] for each in names if environ.get(each)), "")
+    return next((environ[variable] for variable in names if environ.get(variable)), "")
 
 
 def _sampler(environ: Mapping[str, str]) -> Sampler:
-    """Return the sampler; values that are not understood count as unset, as the specification says."""
+    """Return the sampler. Invalid values count as unset, as the specification requires."""
     name = environ.get("OTEL_TRACES_SAMPLER") or "parentbased_always_on"
     base = name.removeprefix("parentbased_")
     try:
@@ -209,25 +217,25 @@ def _sampler(environ: Mapping[str, str]) -> Sampler:
 
 
 def _resource(environ: Mapping[str, str], settings: Settings) -> Attributes:
-    known = {
+    attributes = {
         "service.name": settings.function_name,
         "service.version": environ.get("K_REVISION", ""),
         "k8s.namespace.name": settings.function_namespace,
         "host.name": environ.get("HOSTNAME", ""),
         "lambda.function": f"{settings.third_party_id}/{settings.parser_id}",
-        **_pairs(environ.get("OTEL_RESOURCE_ATTRIBUTES", "")),
+        **_parse_pairs(environ.get("OTEL_RESOURCE_ATTRIBUTES", "")),
         **({"service.name": name} if (name := environ.get("OTEL_SERVICE_NAME")) else {}),
     }
-    return {name: value for name, value in known.items() if value}
+    return {name: value for name, value in attributes.items() if value}
 
 
-def _pairs(text: str) -> dict[str, str]:
+def _parse_pairs(text: str) -> dict[str, str]:
     """Return `a=1,b=2` as a dict; values are percent-encoded."""
-    found = (part.partition("=") for part in text.split(","))
-    return {name.strip(): unquote(value.strip()) for name, _, value in found if name.strip()}
+    pairs = (part.partition("=") for part in text.split(","))
+    return {name.strip(): unquote(value.strip()) for name, _, value in pairs if name.strip()}
 
 
-def _described(context: Context) -> Attributes:
+def _span_attributes(context: Context) -> Attributes:
     event = context.event
     return {
         "ce.type": event.type[:MAX_CHARACTERS],
@@ -240,33 +248,42 @@ def _described(context: Context) -> Attributes:
     }
 
 
-def _spans(call: Recording) -> Iterator[str]:
-    """Yield the spans of a call in OTLP's JSON: ids in hex, whole numbers of 64 bits as text.
+def _spans(recording: Recording) -> Iterator[str]:
+    """Yield an invocation's spans in OTLP JSON, with hex IDs and 64-bit integers as strings.
 
-    Written as text, since `json` takes three times as long, and calls want the interpreter's lock meanwhile.
+    They are formatted by hand, because `json` takes three times as long while holding the GIL.
     """
-    trace, own, ended, status = call.trace, call.span_id, call.handled, ""
-    told = call.attributes
-    if call.error:
-        told = {**told, "error.type": call.error[0]}
-        status = f',"status":{{"code":{_ERROR},"message":{quoted(call.error[1])}}}'
+    trace, root_span_id, ended, status = recording.trace, recording.span_id, recording.handled, ""
+    attributes = recording.attributes
+    if recording.error:
+        attributes = {**attributes, "error.type": recording.error[0]}
+        status = f',"status":{{"code":{_ERROR},"message":{quoted(recording.error[1])}}}'
 
-    def span(name: str, span_id: str, began: int, ended: int, more: str = "", parent_id: str = own) -> str:
+    def span(
+        name: str, span_id: str, began: int, ended: int, extra_fields: str = "", parent_id: str = root_span_id
+    ) -> str:
         return (
             f'{{"traceId":"{trace.trace_id}","spanId":"{span_id}","parentSpanId":"{parent_id}",'
             f'"traceState":{quoted(trace.tracestate)},"name":"{name}",'
-            f'"startTimeUnixNano":"{began}","endTimeUnixNano":"{ended}"{more}}}'
+            f'"startTimeUnixNano":"{began}","endTimeUnixNano":"{ended}"{extra_fields}}}'
         )
 
-    server = f',"kind":{_SERVER},"attributes":{_attributes(told)}{status}'
-    yield span("receive_cloudevent", own, call.received, call.replied_at, server, call.parent_id)
-    yield span("parse_event", _new_id(), call.received, call.parsed, _INTERNAL)
-    if call.handler_ns:
-        began = max(call.parsed, ended - call.handler_ns)
+    server = f',"kind":{_SERVER},"attributes":{_attributes(attributes)}{status}'
+    yield span(
+        "receive_cloudevent",
+        root_span_id,
+        recording.received,
+        recording.replied_at,
+        server,
+        recording.parent_id,
+    )
+    yield span("parse_event", _new_id(), recording.received, recording.parsed, _INTERNAL)
+    if recording.handler_ns:
+        began = max(recording.parsed, ended - recording.handler_ns)
         yield span("handler_execution", trace.span_id, began, ended, _INTERNAL + status)
-    # The reply names the handler's span as its parent: without a handler it is this one.
-    answering = _new_id() if call.handler_ns else trace.span_id
-    yield span("build_response", answering, ended, call.replied_at, _INTERNAL)
+    # The response names the handler's span as its parent. Without a handler, this span gets that ID.
+    response_span_id = _new_id() if recording.handler_ns else trace.span_id
+    yield span("build_response", response_span_id, ended, recording.replied_at, _INTERNAL)
 
 
 def _attributes(values: Attributes) -> str:

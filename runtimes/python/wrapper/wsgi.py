@@ -1,4 +1,4 @@
-"""Applications by WSGI (PEP 3333), such as Flask's and Django's."""
+"""Serves WSGI applications (PEP 3333), such as Flask and Django."""
 
 import io
 import sys
@@ -10,7 +10,7 @@ from .exchanges import Exchange
 
 
 def serve(application: Callable[..., Any], exchange: Exchange) -> None:
-    """Have an application answer a request. Raises what the application raises."""
+    """Run an application for one request. Raises what the application raises."""
 
     def start_response(status: str, headers: list[tuple[str, str]], error: Any = None) -> Callable[..., None]:
         if error and exchange.begun:
@@ -18,42 +18,42 @@ def serve(application: Callable[..., Any], exchange: Exchange) -> None:
         exchange.start(int(status[:3]), headers)
         return exchange.write
 
-    pieces = application(_environ(exchange), start_response)
+    chunks = application(_environ(exchange), start_response)
     try:
-        if isinstance(pieces, list | tuple):
-            exchange.write(b"".join(pieces), last=True)
+        if isinstance(chunks, list | tuple):
+            exchange.write(b"".join(chunks), last=True)
             return
-        for piece in pieces:
-            if piece:
-                exchange.write(piece)
+        for chunk in chunks:
+            if chunk:
+                exchange.write(chunk)
             if exchange.broken:
                 return
         exchange.write(b"", last=True)
     finally:
-        if hasattr(pieces, "close"):
-            pieces.close()
+        if hasattr(chunks, "close"):
+            chunks.close()
 
 
 def _environ(exchange: Exchange) -> dict[str, Any]:
     request = exchange.request
-    # A name with `_` could pass for a header that a proxy has set.
-    named = {
+    # A name with `_` could spoof a header that a proxy has set.
+    headers = {
         name.upper().replace("-", "_"): text for name, text in request.headers.items() if "_" not in name
     }
-    named.pop("TRANSFER_ENCODING", None)  # the body is whole
-    named.pop("CONTENT_LENGTH", None)
+    headers.pop("TRANSFER_ENCODING", None)  # The body is already complete.
+    headers.pop("CONTENT_LENGTH", None)
     return {
         "REQUEST_METHOD": request.method,
         "SCRIPT_NAME": "",
         "PATH_INFO": unquote(request.path, "latin-1"),
         "QUERY_STRING": request.query,
-        "CONTENT_TYPE": named.pop("CONTENT_TYPE", ""),
+        "CONTENT_TYPE": headers.pop("CONTENT_TYPE", ""),
         "CONTENT_LENGTH": str(len(request.body)),
         "SERVER_NAME": "localhost",
         "SERVER_PORT": "80",
         "SERVER_PROTOCOL": "HTTP/1.1",
         "REMOTE_ADDR": exchange.peer[0],
-        **{f"HTTP_{name}": text for name, text in named.items()},
+        **{f"HTTP_{name}": text for name, text in headers.items()},
         "wsgi.version": (1, 0),
         "wsgi.url_scheme": exchange.scheme,
         "wsgi.input": io.BytesIO(request.body),

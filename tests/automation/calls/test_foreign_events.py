@@ -166,7 +166,7 @@ def by_the_wrapper(headers, body):
     ids = {"correlation_id": correlation_id(*named)}
     ids["trace"] = parse_trace(headers, extensions, call.trace)
     context = Context(settings, call.envelope, metadata=call.metadata, cold_start=False, **ids)
-    answer = durable.passed_on(context, call.data)
+    answer = durable.forward_to_control_plane(context, call.data)
     told = {name.lower(): value for name, _, value in (line.partition(": ") for line in answer.headers)}
     received = read(told.items(), answer.body)
     return parse(received.attributes, received.data, correlation_id="c", traceparent=None)

@@ -76,7 +76,9 @@ def answer(request):
     """Answer a call as a runtime does."""
     context = types.SimpleNamespace(aws_request_id=uuid.uuid4().hex, tenant_id=None)
     try:
-        if not platform.calls(request.body):  # a replica that stood still makes a call that others replaced
+        if not platform.is_genuine(
+            request.body
+        ):  # a replica that stood still makes a call that others replaced
             return Answer(400, {})
         called = handler if "/old" in request.body["DurableExecutionArn"] else telling
         return Answer(200, called(request.body, context))
@@ -87,8 +89,8 @@ def answer(request):
 
 
 if __name__ == "__main__":
-    platform = durable_calls.Platform(os.environ["AWS_ENDPOINT_URL_LAMBDA"], "f")
-    durable_calls.LONG_SECONDS = float(sys.argv[3])
+    platform = durable_calls.InvocationVerifier(os.environ["AWS_ENDPOINT_URL_LAMBDA"], "f")
+    durable_calls.LONG_INVOCATION_SECONDS = float(sys.argv[3])
     telling = DurableHandler("f.handler", handler, takes_context=True)
     server = TinyServer(port=int(sys.argv[1]))
     server.handler, server.requests = answer, deque(maxlen=0)  # those of a benchmark would fill the memory

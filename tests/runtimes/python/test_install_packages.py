@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from runtimes.python.wrapper.install_packages import for_this_python
+from runtimes.python.wrapper.install_packages import override_python_constraint
 from tests.runtimes.toolchains import add_wrapper, write
 
 TELLING_PIP = ["python", "-c", "import sys; print(*sys.argv[1:])"]
@@ -37,7 +37,7 @@ def test_tools_find_a_project_for_the_python_that_is_there(tmp_path, monkeypatch
     others = ["~3.10", "^3.9,<3.11", "3.10.*", "3.10.13", "==3.10.*", ">=3.8 <3.11"]
     for rule in [*others, "~3.9 || ^3.10.2", "~=3.10", ">=3.9", f"~{HERE}", HERE, "*"]:
         (path := tmp_path / "pyproject.toml").write_text(text.format(rule))
-        with for_this_python() as changed:
+        with override_python_constraint() as changed:
             assert changed == (rule in others), rule
             assert path.read_text() == text.format(f"=={HERE}.*" if changed else rule)
         assert path.read_text() == text.format(rule)
