@@ -28,7 +28,7 @@ from benchmarks.measure import cpu_of_processes, options, percentiles, publish, 
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.protocol import StackEngine
-from service.__main__ import settle_memory
+from service.__main__ import tune_garbage_collector
 
 TARGETS = {
     "stacks_per_second_16": ">= 70",
@@ -122,7 +122,7 @@ class Bench:
         """Measure sequential stacks, concurrent stacks and one large stack."""
         self.up("warm-up")
         self.destroy("warm-up")
-        settle_memory()  # like the control plane, where the engine runs
+        tune_garbage_collector()  # like the control plane, where the engine runs
         return (
             self.measure_sequential(one_at_a_time)
             | self.measure_concurrent(at_once, clients=16)

@@ -32,7 +32,7 @@ from engine import EngineError
 from engine.cli import terminal
 from engine.cli.main import report_error
 from engine.cli.session import GlobalFlags, Session
-from service.rest.functions import shown
+from service.rest.functions import restoration_json
 from service.settings import read
 
 _MAX_WORKERS: Final = 8
@@ -81,7 +81,7 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
 
     def plan_function(function: FunctionId) -> dict[str, Any] | None:
         try:
-            return shown(function, restorer.plan(function))
+            return restoration_json(function, restorer.plan(function))
         except FunctionUnknown:  # it was deleted
             return None
 

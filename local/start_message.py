@@ -55,8 +55,8 @@ def next_steps(addresses: Addresses) -> Iterator[tuple[str, str]]:
     """Yield tasks with their link or command, in the order a new user needs them."""
     program, token = command(), tokens_file(addresses).read_text()
     yield (
-        f"open the console (single-use sign-in link, valid for {sign_in_links.MINUTES} minutes)",
-        sign_in_links.link(f"{addresses.service}/console", token, time.time()),
+        f"open the console (single-use sign-in link, valid for {sign_in_links.VALID_MINUTES} minutes)",
+        sign_in_links.create_link(f"{addresses.service}/console", token, time.time()),
     )
     yield "get a new sign-in link", f"{program} console"
     yield "invoke a function", f"""{program} invoke hello '{{"name": "you"}}'"""

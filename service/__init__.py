@@ -1,4 +1,4 @@
-"""HTTP API of Knative Lambda: receives CloudEvents, has `automation` process them, and sends replies."""
+"""The control plane's HTTP API: receives CloudEvents, passes them to `automation`, and replies."""
 
 from components.version import VERSION
 

@@ -1,4 +1,4 @@
-"""The Starlette application: puts the parts together, and their endpoints behind their doors."""
+"""Assembles the Starlette application from its components, endpoints and route policies."""
 
 import asyncio
 import contextlib
@@ -15,20 +15,20 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.ports import NULL_TRACER, Tracer
 from service import durable_sdk_api, event_schemas, routing
-from service.authorization import Gate, Guard
-from service.dead_letter_client import DeadLetters
-from service.doors import SERVICE, Port
+from service.authorization import EventAuthenticator, RequestAuthenticator
+from service.dead_letter_client import DeadLetterGateway
+from service.doors import CONTROL_PLANE_ROUTES, Port
 from service.event_handler import CloudEventHandler
 from service.event_signatures import Signatures
 from service.health import Health
 from service.http_settings import IdentitySettings
 from service.metrics import Metrics
-from service.middleware import application
-from service.parts import Service
+from service.middleware import create_application
+from service.parts import ServiceDependencies
 from service.rate_limits import ReadRate
-from service.receivers import PassingEvents, Receivers
+from service.receivers import EventEndpoints, UnsubscribedEventMiddleware
 from service.rejected_events import RejectedEvents
-from service.request_body import MAX_ARRIVING_BYTES, Arriving, read_body
+from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
 from service.rest import builds, code, environment, functions, logs, plans, runs
 from service.sessions import Sessions
 from service.settings import AppSettings
@@ -49,55 +49,65 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     """Return the application; its lifespan closes automation."""
 
     async def check() -> Mapping[str, str]:
-        found = await automation.ready()
-        metrics.show_dependencies(found)
-        return found
+        dependencies = await automation.ready()
+        metrics.set_dependencies(dependencies)
+        return dependencies
 
     async def scrape(request: Request) -> Response:
-        # Metrics need no token, so whoever comes by a gateway is told no names.
-        is_inside = Port.HTTP in ports.of(request.scope) and not _FORWARDED.intersection(request.headers)
-        return await metrics.scrape(request, metrics.everything if is_inside else None)
+        # Metrics need no token, so requests through a gateway get no function names.
+        is_internal = Port.HTTP in ports.roles(request.scope) and not _FORWARDED.intersection(request.headers)
+        return await metrics.scrape(request, metrics.full_registry if is_internal else None)
 
     metrics, health = Metrics(lambda: automation.stats), Health(check)
-    service = Service(
+    service = ServiceDependencies(
         settings=settings,
         automation=automation,
         cloud_events=CloudEventHandler(automation, metrics, settings, tracer),
-        letters=DeadLetters(settings.dead_letters_url, automation),
+        letters=DeadLetterGateway(settings.dead_letters_url, automation),
         health=health,
         metrics=metrics,
         read=functools.partial(
             read_body,
             limit_bytes=settings.max_body_bytes,
             timeout_seconds=settings.body_timeout_seconds,
-            arriving=Arriving(MAX_ARRIVING_BYTES),
+            arriving=InFlightBodies(MAX_IN_FLIGHT_BYTES),
         ),
     )
     tokens, rate = Tokens(settings.api_tokens_file), ReadRate(settings.read_rate, time.monotonic)
-    gate = Gate(tokens, Signatures(settings.signatures, time.time))
+    gate = EventAuthenticator(tokens, Signatures(settings.signatures, time.time))
     sessions = Sessions(tokens, time.time) if settings.console else None
-    identities = _identities(settings.identity) if sessions and settings.identity else None
-    rejected, surroundings = RejectedEvents(settings.refused_events_url), environment.Environment(service)
+    identities = _create_identities(settings.identity) if sessions and settings.identity else None
+    rejected, environment_status = (
+        RejectedEvents(settings.refused_events_url),
+        environment.EnvironmentStatus(service),
+    )
     modules = (event_schemas, code, plans, functions, builds, logs, runs)
     endpoints = [
-        *Receivers(service, gate, rejected).endpoints(),
+        *EventEndpoints(service, gate, rejected).endpoints(),
         *health.endpoints(scrape),
-        *(one for module in modules for one in module.endpoints(service)),
+        *(endpoint for module in modules for endpoint in module.endpoints(service)),
         *service.letters.endpoints(),
-        *environment.endpoints(service, surroundings),
+        *environment.endpoints(service, environment_status),
     ]
     if sessions:
         from service import console_pages  # loads the templates only if the console is served
 
-        console = console_pages.Console(**vars(service), conditions=surroundings.conditions)
+        console = console_pages.Console(**vars(service), conditions=environment_status.conditions)
         endpoints += console_pages.endpoints(console, sessions, rate)
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
     is_restricted = functools.partial(durable_sdk_api.is_data_restricted, automation)
-    of_aws = durable_sdk_api.endpoints(lambda: automation.durable_runs, read_runs, is_restricted)
+    aws_endpoints = durable_sdk_api.endpoints(lambda: automation.durable_runs, read_runs, is_restricted)
     routes = [
-        *routing.routes(SERVICE, endpoints, Guard(tokens, rate, sessions, identities).admit, ports),
-        *routing.routes(SERVICE, of_aws, durable_sdk_api.admitting(tokens), ports),
+        *routing.build_routes(
+            CONTROL_PLANE_ROUTES,
+            endpoints,
+            RequestAuthenticator(tokens, rate, sessions, identities).admit,
+            ports,
+        ),
+        *routing.build_routes(
+            CONTROL_PLANE_ROUTES, aws_endpoints, durable_sdk_api.create_authenticator(tokens), ports
+        ),
     ]
 
     @contextlib.asynccontextmanager
@@ -109,19 +119,19 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             deadline = health.drain() + settings.shutdown_grace_seconds
             await service.cloud_events.drain(max(0.0, deadline - time.monotonic()))
             await automation.close(max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
-            left = min(MAX_FLUSH_SECONDS, max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
-            await asyncio.to_thread(tracer.close, left)
+            flush_seconds = min(MAX_FLUSH_SECONDS, max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
+            await asyncio.to_thread(tracer.close, flush_seconds)
         rejected.close()  # last, because the last events may still use them
         service.letters.close()
 
-    passing = Middleware(PassingEvents, automation=automation, ports=ports)
-    app = application(routes, metrics, health, lifespan, passing)
+    event_middleware = Middleware(UnsubscribedEventMiddleware, automation=automation, ports=ports)
+    app = create_application(routes, metrics, health, lifespan, event_middleware)
     app.router.redirect_slashes = False
     app.state.metrics = metrics
     return app
 
 
-def _identities(settings: IdentitySettings) -> "Identities":
+def _create_identities(settings: IdentitySettings) -> "Identities":
     """Return the verifier of ID tokens; the provider's keys are fetched with the first token."""
     from automation.adapters.http import fetch_jwks
     from service import identity

@@ -22,7 +22,9 @@ def document(reference: Reference = schemas.path) -> dict[str, Any]:
         for kind in TYPES.values()
         for version in kind.versions
     }
-    received = [_key(kind, each) for kind in _types_of(Direction.IN) for each in kind.versions]
+    received = [
+        _key(kind, schema_version) for kind in _types_of(Direction.IN) for schema_version in kind.versions
+    ]
     sent = [_key(kind, kind.latest) for kind in _types_of(Direction.OUT)]
     return {
         "asyncapi": "3.0.0",
@@ -120,7 +122,7 @@ def _cloud_event() -> dict[str, Any]:
 
 def main() -> None:
     """Print the document as docs/asyncapi.yaml has it."""
-    import yaml  # the service itself answers JSON
+    import yaml  # Imported lazily: the control plane itself serves JSON.
 
     yaml.safe_dump(
         document(lambda name, version: f"../automation/schemas/{name}/{version}.json"),

@@ -1,7 +1,8 @@
-"""Who may do what: requests need the right that their door wants, events a signature or the right for them.
+"""Authenticates requests and authorizes them by route policy and event type.
 
-That right goes by what an event does, not by its name. Whoever takes events for people asks here: paths for
-events, the REST API, the console, the dead letter service and AWS's Invoke.
+A request needs the permission that its route requires. An event needs a signature or a permission, which
+depends on what the event does and not on its name. Every component that accepts events from users calls this
+module: the event routes, the REST API, the console, the dead-letter service and AWS's Invoke.
 """
 
 from dataclasses import replace
@@ -25,26 +26,26 @@ from automation.events.model import (
     Sender,
 )
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
-from service.doors import BROKER, Door, Port
+from service.doors import BROKER_ONLY, Port, RoutePolicy
 from service.errors import AccessDenied, InvalidSignature, Unauthorized
 from service.event_signatures import Signatures
 from service.rate_limits import ReadRate
-from service.routing import StillAdmitted
-from service.sessions import COOKIE, SCHEME, Sessions, require_own_page
+from service.routing import Recheck
+from service.sessions import COOKIE, SCHEME, Sessions, require_same_origin
 from service.tokens import RIGHTS, Holder, Tokens, is_bearer
 
-CALL: Final = DEPLOY
-"""The right to call a function with data of one's own, in whatever way."""
+INVOKE_PERMISSION: Final = DEPLOY
+"""The permission to invoke a function with arbitrary data, by any route."""
 
 if TYPE_CHECKING:
     from service.identity import Identities
 
 
-def needed(event: Event, *, again: bool = False) -> str:
-    """Return the right that sending an event needs.
+def required_permission(event: Event, *, again: bool = False) -> str:
+    """Return the permission that is required to send an event.
 
-    `again` is for an event that the platform has kept: who sends it again chooses neither code nor data. But
-    one that deploys would decide anew, and one with a plan's id might approve that plan.
+    `is_replay` marks a stored event, whose sender chooses neither code nor data. A replayed deployment still
+    needs the deploy permission, and an event with a plan ID might approve that plan.
     """
     if again and event.meta.dry_run:
         return READ
@@ -52,7 +53,7 @@ def needed(event: Event, *, again: bool = False) -> str:
         return APPROVE
     if isinstance(event, BuildCancel) or (isinstance(event, BuildStart) and _is_plain_retry(event)):
         return OPERATE
-    return OPERATE if again and _chooses_nothing(event) else DEPLOY
+    return OPERATE if again and _leaves_functions_unchanged(event) else DEPLOY
 
 
 def _is_plain_retry(event: BuildStart) -> bool:
@@ -69,52 +70,56 @@ def _is_plain_retry(event: BuildStart) -> bool:
     return event == plain
 
 
-def _chooses_nothing(event: Event) -> bool:
+def _leaves_functions_unchanged(event: Event) -> bool:
     """Whether an event leaves every function's code and limits as they are."""
     if isinstance(event, JobStart):
         return event.changes == JobChanges()
     return isinstance(event, Invocation | Notice | CustomEvent | BuildFailed)
 
 
-_SENDING: Final = frozenset({DEPLOY, APPROVE})
-_REPEATING: Final = _SENDING | {OPERATE}
+_SEND_PERMISSIONS: Final = frozenset({DEPLOY, APPROVE})
+_REPLAY_PERMISSIONS: Final = _SEND_PERMISSIONS | {OPERATE}
 
 
-def admitted(event: Event, sender: Sender | None, *, again: bool = False) -> Event:
-    """Return the event with the sender of its token. Raises AccessDenied if that may not send it.
+def authorize_event(event: Event, sender: Sender | None, *, again: bool = False) -> Event:
+    """Return the event with its sender attached. Raises AccessDenied if the sender may not send it.
 
-    `again`: the event was kept by the platform, see `needed`.
+    `is_replay` marks a stored event; see `required_permission`.
     """
     if sender is None:
         return event
-    right = needed(event, again=again)
-    may = {READ: True, OPERATE: sender.operates, DEPLOY: sender.deploys, APPROVE: sender.approves}[right]
+    permission = required_permission(event, again=again)
+    is_allowed = {READ: True, OPERATE: sender.operates, DEPLOY: sender.deploys, APPROVE: sender.approves}[
+        permission
+    ]
     approves = sender.approves and event.meta.plan_id is not None and isinstance(event, FunctionEvent)
-    if not (may or approves):
-        rest = "; it may only send events with a planid" if sender.approves else ""
+    if not (is_allowed or approves):
+        detail = "; it may only send events with a planid" if sender.approves else ""
         if isinstance(event, BuildStart) and event.retry and sender.operates:
-            rest = " when it has fields other than IDs, `reason` and `force`"
-        raise AccessDenied(f"this token lacks the {right} permission, which {event.meta.type} requires{rest}")
-    return replace(event, meta=replace(event.meta, sender=replace(sender, deploys=may)))
+            detail = " when it has fields other than IDs, `reason` and `force`"
+        raise AccessDenied(
+            f"this token lacks the {permission} permission, which {event.meta.type} requires{detail}"
+        )
+    return replace(event, meta=replace(event.meta, sender=replace(sender, deploys=is_allowed)))
 
 
-class Gate:
+class EventAuthenticator:
     """Checks tokens and signatures of messages."""
 
     def __init__(self, tokens: Tokens, signatures: Signatures) -> None:
         self._tokens = tokens
         self._signatures = signatures
 
-    def admit(self, request: Request, body: bytes, right: str = "") -> None:
+    def admit(self, request: Request, body: bytes, permission: str = "") -> None:
         """Authenticate a message, and record its sender in the request's context.
 
-        `right` is the one that its token needs; empty: that depends on the event, see `admitted`. Raises
-        Unauthorized, AccessDenied, or DependencyUnavailable when the signature keys cannot be read.
+        `permission` is required of its token. If it is empty, it depends on the event; see `authorize_event`.
+        Raises Unauthorized, AccessDenied, or DependencyUnavailable if the signature keys cannot be read.
         """
         holder, context = self._holder(request.headers.get("authorization")), request.state.context
         context.reads = holder is not None
-        # An unnamed token without the right to send events says nothing of who sends them.
-        if holder is None or not (holder.name or holder.rights & _SENDING):
+        # An unnamed token that cannot send events does not identify the sender.
+        if holder is None or not (holder.name or holder.rights & _SEND_PERMISSIONS):
             try:
                 paths, headers = _signed_paths(request.scope), request.headers.items()
                 context.message_id = self._signatures.check(paths, headers, body)
@@ -122,31 +127,31 @@ class Gate:
             except InvalidSignature:
                 if holder is None:
                     raise
-        if right or not holder.rights & _REPEATING:
-            holder.require(right or DEPLOY)
+        if permission or not holder.rights & _REPLAY_PERMISSIONS:
+            holder.require(permission or DEPLOY)
         context.set_sender(holder.sender)
 
     def _holder(self, authorization: str | None) -> Holder | None:
         """Return the holder of the request's token; None without a token or without a file of tokens."""
-        if not (self._tokens.are_set and is_bearer(authorization)):
+        if not (self._tokens.is_configured and is_bearer(authorization)):
             return None
         return self._tokens.check(authorization)
 
 
 def _signed_paths(scope: Scope) -> tuple[str, ...]:
-    """Return the paths of SIGNED_PATHS of which any has a door want signatures.
+    """Return the paths that make a route require signatures if SIGNED_PATHS lists any of them.
 
-    The Broker cannot sign. So `/` wants none where Triggers deliver, unless it is named itself. Where only
-    gateways reach it, it is another name of `/events`. The Broker's other door is like `/` where both share a
-    port.
+    The Broker cannot sign. On the port where Triggers deliver, `/` therefore requires signatures only if it
+    is listed itself. On a port that only gateways reach, it is an alias of `/events`. The Broker's other
+    route is treated like `/` if both share a port.
     """
-    door = scope["door"]
-    if door.wants == BROKER:
+    policy = scope["door"]
+    if policy.wants == BROKER_ONLY:
         return ("/",) if Port.HTTP in scope["ports"] else ()
-    return ("/", "/events") if door.path == "/" else (door.path,)
+    return ("/", "/events") if policy.path == "/" else (policy.path,)
 
 
-class Guard:
+class RequestAuthenticator:
     """Authenticates requests and limits their rate. `sessions` and `identities` are for browsers only."""
 
     def __init__(
@@ -161,41 +166,43 @@ class Guard:
         self._sessions = sessions
         self._identities = identities
 
-    async def admit(self, request: Request, door: Door) -> StillAdmitted | None:
-        """Check what a door wants, if that is a right. Raises Unauthorized, AccessDenied or RateLimited."""
-        if door.wants not in RIGHTS:
+    async def admit(self, request: Request, policy: RoutePolicy) -> Recheck | None:
+        """Check the permission that a route requires. Raises Unauthorized, AccessDenied or RateLimited."""
+        if policy.wants not in RIGHTS:
             return None
-        holder = await self._holder(request, door)
+        holder = await self._authenticate(request, policy)
         request.state.holder = holder
         request.state.context.set_sender(holder.sender)
         self._rate.admit()
-        return partial(self._holder, request, door)
+        return partial(self._authenticate, request, policy)
 
-    async def _holder(self, request: Request, door: Door) -> Holder:
+    async def _authenticate(self, request: Request, policy: RoutePolicy) -> Holder:
         """Return the sender, and keep the credentials for requests that are forwarded to other programs."""
-        given = request.headers.get("authorization")
-        request.state.handed_on = given or ""
-        if self._sessions and door.in_browsers:
+        authorization = request.headers.get("authorization")
+        request.state.handed_on = authorization or ""
+        if self._sessions and policy.in_browsers:
             cookie = request.cookies.get(COOKIE, "")
-            id_token = self._identities.token_of(given) if self._identities else ""
-            # The header may also hold the password of a proxy.
-            if id_token or (cookie and not is_bearer(given)):
-                if door.method != "GET":
-                    require_own_page(request.headers)
-                holder = await self._in_browser(self._sessions, cookie, id_token, door.wants)
+            id_token = self._identities.extract_token(authorization) if self._identities else ""
+            # The header may also contain a proxy's password.
+            if id_token or (cookie and not is_bearer(authorization)):
+                if policy.method != "GET":
+                    require_same_origin(request.headers)
+                holder = await self._authenticate_browser(self._sessions, cookie, id_token, policy.wants)
                 if holder.identified:
-                    cookie = self._sessions.for_forwarding(door.wants, holder.rights)
+                    cookie = self._sessions.for_forwarding(policy.wants, holder.rights)
                 request.state.handed_on = f"{SCHEME}{cookie}"
                 return holder
-        return self._tokens.check(given, door.wants)
+        return self._tokens.check(authorization, policy.wants)
 
-    async def _in_browser(self, sessions: Sessions, cookie: str, id_token: str, right: str) -> Holder:
-        """Return the user of a session. One by token goes first: its rights may exceed the ID token's."""
+    async def _authenticate_browser(
+        self, sessions: Sessions, cookie: str, id_token: str, permission: str
+    ) -> Holder:
+        """Return a session's user. A token session takes precedence, as it may have more permissions."""
         try:
-            return sessions.holder(cookie, right)
+            return sessions.holder(cookie, permission)
         except Unauthorized:
             if not (self._identities and id_token):
                 raise
         holder = await self._identities.holder(id_token)
-        holder.require(right)
+        holder.require(permission)
         return holder

@@ -1,7 +1,7 @@
 """CloudEvents HTTP binding: decodes messages, parses them into typed events, and encodes replies.
 
-Pure and without a web framework, so that long messages can be parsed in another process. The cloudevents
-package makes up missing attributes and passes malformed JSON on as text; here both are errors.
+It is pure and uses no web framework, so that large messages can be parsed in another process. The cloudevents
+package invents missing attributes and passes malformed JSON on as text. Here both are errors.
 """
 
 import base64
@@ -39,15 +39,15 @@ Mode = Literal["binary", "structured", "batch"]
 
 MAX_BATCH: Final = 100
 """Events in one batch: the default size of the event queue."""
-AS_STRUCTURED: Final = (("content-type", STRUCTURED),)
-"""Headers of the events that the service sends itself."""
+STRUCTURED_HEADERS: Final = (("content-type", STRUCTURED),)
+"""Headers of the events that the control plane sends itself."""
 
-_CALL: Final = START_EVENT
-"""The service only sees these events go by. Their data is for the function, and may be texts or bytes."""
+_INVOCATION_TYPE: Final = START_EVENT
+"""The control plane only observes these events. Their data is for the function, and may be text or bytes."""
 _JSON: Final = re.compile(r"(?:application|text)/(?:[a-z0-9.!#$&^_-]+\+)?json")
 _DEFAULT_TYPE: Final = "application/json"
 _ALLOWED_TYPES: Final = f"application/json with Ce-* headers, {STRUCTURED}, or {BATCH}"
-_SEND: Final = "send it as a Ce-* header, or inside a structured event"
+_ATTRIBUTE_HINT: Final = "send it as a Ce-* header, or inside a structured event"
 _ALLOWED: Final = {
     "specversion": "1.0",
     "time": "an RFC 3339 timestamp with a time zone, such as 2026-01-31T12:00:00Z",
@@ -71,28 +71,28 @@ class Received:
 def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
     """Decode an HTTP message with lower-case header names. Raises InvalidEvent with every problem."""
     fields = list(headers)
-    named = dict(fields)
-    if named.get("ce-type") == _CALL and not _is_json(named.get("content-type", "")):
-        named.pop("content-type", None)
+    by_name = dict(fields)
+    if by_name.get("ce-type") == _INVOCATION_TYPE and not _is_json(by_name.get("content-type", "")):
+        by_name.pop("content-type", None)
         body = b""
-    problems = _repeated(fields) if len(named) < len(fields) else []
-    if _checked_type(named, problems).startswith("application/cloudevents"):
-        with _noting(problems, "body"):
+    problems = _duplicate_headers(fields) if len(by_name) < len(fields) else []
+    if _check_content_type(by_name, problems).startswith("application/cloudevents"):
+        with _collect_problems(problems, "body"):
             received = _structured(strict_json.loads(body), "structured")
     else:
         data = None
-        with _noting(problems, "data"):
+        with _collect_problems(problems, "data"):
             data = strict_json.loads(body) if body else None
-        with _noting(problems, "data"):
-            received = _binary(named, data)
+        with _collect_problems(problems, "data"):
+            received = _binary(by_name, data)
     if problems:
         raise validation_error(problems)
     return received
 
 
 @contextlib.contextmanager
-def _noting(problems: list[str], part: str) -> Iterator[None]:
-    """Add what a block finds wrong to the problems; `part` is where its JSON is."""
+def _collect_problems(problems: list[str], part: str) -> Iterator[None]:
+    """Add the block's validation errors to `problems`. `part` names where its JSON came from."""
     try:
         yield
     except InvalidJson as error:
@@ -101,7 +101,7 @@ def _noting(problems: list[str], part: str) -> Iterator[None]:
         problems += [_problem(name, str(reasons[0])) for name, reasons in error.errors.items()]
 
 
-def _repeated(fields: list[tuple[str, str]]) -> list[str]:
+def _duplicate_headers(fields: list[tuple[str, str]]) -> list[str]:
     return [
         f"{name}: sent {count} times; send it once"
         for name, count in Counter(name for name, _ in fields).items()
@@ -117,19 +117,19 @@ def is_batch(headers: Mapping[str, str]) -> bool:
 def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Received | InvalidEvent]:
     """Decode a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
     problems: list[str] = []
-    _checked_type(dict(headers), problems)
-    with _noting(problems, "body"):
+    _check_content_type(dict(headers), problems)
+    with _collect_problems(problems, "body"):
         documents = strict_json.loads(body)
         if not isinstance(documents, list) or len(documents) > MAX_BATCH:
             raise InvalidJson(f"a batch must be a JSON array of at most {MAX_BATCH} structured events")
     if problems:
         raise validation_error(problems)
-    return [_of_batch(document) for document in documents]
+    return [_decode_batch_item(document) for document in documents]
 
 
-def _of_batch(document: Any) -> Received | InvalidEvent:
+def _decode_batch_item(document: Any) -> Received | InvalidEvent:
     problems: list[str] = []
-    with _noting(problems, "body"):
+    with _collect_problems(problems, "body"):
         return _structured(document, "batch")
     return validation_error(problems)  # type: ignore[unreachable] # it is, after an error
 
@@ -138,21 +138,21 @@ def _binary(headers: Mapping[str, str], data: Any) -> Received:
     attributes: dict[str, Any] = header_attributes(headers)
     if "content-type" in headers:
         attributes["datacontenttype"] = header_text(headers["content-type"])
-    return Received(_validated(attributes), data, "binary")
+    return Received(_validate_attributes(attributes), data, "binary")
 
 
 def _structured(document: Any, mode: Mode) -> Received:
     """Return the event of a JSON document. Raises InvalidJson or CloudEventValidationError."""
     if not isinstance(document, dict):
         raise InvalidJson("a structured event must be a JSON object")
-    payload = _payload(document)
+    payload = _pop_payload(document)
     attributes = {name: value for name, value in document.items() if value is not None}
     _check_values(attributes)
-    return Received(_validated(attributes), payload, mode)
+    return Received(_validate_attributes(attributes), payload, mode)
 
 
-def _validated(attributes: dict[str, Any]) -> dict[str, Any]:
-    """Return attributes with their time parsed. The package's constructor would make up missing ones."""
+def _validate_attributes(attributes: dict[str, Any]) -> dict[str, Any]:
+    """Validate attributes and parse their time. The SDK's constructor would invent missing ones."""
     with contextlib.suppress(KeyError, TypeError, ValueError):
         attributes["time"] = datetime.datetime.fromisoformat(attributes["time"])
     CloudEvent._validate_attribute(attributes)
@@ -162,15 +162,15 @@ def _validated(attributes: dict[str, Any]) -> dict[str, Any]:
 def encode_reply(
     meta: EventMeta, reply: Reply, *, source: str, trace_id: str | None, now: datetime.datetime
 ) -> HTTPMessage:
-    """Return the reply as a binary-mode CloudEvent with JSON data, see `reply_body`.
+    """Return the reply as a binary-mode CloudEvent with JSON data; see `reply_body`.
 
-    A Knative Trigger counts a reply that is no CloudEvent as a failed delivery. The reply's id is derived
-    from the request's source and id, so that receivers recognise the reply to a repeated event. For a plan it
-    also depends on the plan id.
+    A Knative Trigger treats a reply that is not a CloudEvent as a failed delivery. The reply's ID is derived
+    from the request's source and ID, so that receivers can deduplicate it. For a plan it also depends on the
+    plan ID.
     """
-    named = (meta.source, meta.id, reply.kind, *filter(None, [reply.fields.get("plan_id")]))
+    id_parts = (meta.source, meta.id, reply.kind, *filter(None, [reply.fields.get("plan_id")]))
     attributes = {
-        "id": str(uuid.uuid5(uuid.NAMESPACE_URL, "\n".join(map(str, named)))),
+        "id": str(uuid.uuid5(uuid.NAMESPACE_URL, "\n".join(map(str, id_parts)))),
         "type": f"{meta.type}.{reply.kind}",
         "source": source,
         "subject": meta.subject,
@@ -181,11 +181,11 @@ def encode_reply(
         "tracestate": meta.tracestate,
     }
     headers = to_binary_headers({name: value for name, value in attributes.items() if value})
-    body = answer_body(meta, reply, trace_id, now)
+    body = reply_body(meta, reply, trace_id, now)
     return HTTPMessage({**headers, "content-type": _DEFAULT_TYPE}, json.dumps(body).encode())
 
 
-def answer_body(
+def reply_body(
     meta: EventMeta, reply: Reply, trace_id: str | None, now: datetime.datetime | None = None
 ) -> dict[str, Any]:
     """Return the JSON body of the reply to one event."""
@@ -200,7 +200,7 @@ def answer_body(
     }
 
 
-def _checked_type(headers: Mapping[str, str], problems: list[str]) -> str:
+def _check_content_type(headers: Mapping[str, str], problems: list[str]) -> str:
     # eventing-rabbitmq drops the content type of messages that have it as an AMQP property.
     default = _DEFAULT_TYPE if "ce-specversion" in headers else ""
     content_type = headers.get("content-type") or default
@@ -215,12 +215,12 @@ def _checked_type(headers: Mapping[str, str], problems: list[str]) -> str:
     return kind
 
 
-def _payload(document: dict[str, Any]) -> Any:
+def _pop_payload(document: dict[str, Any]) -> Any:
     """Remove the data from a structured event and return it; base64 data must be JSON, too."""
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
     datacontenttype = document.get("datacontenttype") or "application/json"
     if not isinstance(datacontenttype, str) or not _is_json(datacontenttype):
-        if document.get("type") == _CALL:
+        if document.get("type") == _INVOCATION_TYPE:
             return None
         raise InvalidJson("datacontenttype is not JSON; allowed: application/json")
     if encoded is None:
@@ -238,22 +238,22 @@ def _is_json(content_type: str) -> bool:
 
 
 def _check_values(attributes: Mapping[str, Any]) -> None:
-    wrong: dict[str, list[BaseCloudEventException]] = {
+    errors: dict[str, list[BaseCloudEventException]] = {
         name: [CustomExtensionAttributeError(name, "an object or a list")]
         for name, value in attributes.items()
         if isinstance(value, dict | list)
     }
-    if wrong:
-        raise CloudEventValidationError(wrong)
+    if errors:
+        raise CloudEventValidationError(errors)
 
 
 def _problem(name: str, reason: str) -> str:
     if reason.startswith("Missing"):
-        return f"{name}: missing; {_SEND}"
+        return f"{name}: missing; {_ATTRIBUTE_HINT}"
     if name in _ALLOWED:
         return f"{name}: not valid; allowed: {_ALLOWED[name]}"
     if name in (*REQUIRED, "subject"):
-        return f"{name}: must be a non-empty string; {_SEND}"
+        return f"{name}: must be a non-empty string; {_ATTRIBUTE_HINT}"
     return (
         f"{name[:80]!a}: not valid; allowed: names of lower-case letters and digits, with string, number "
         "or boolean values"
@@ -262,7 +262,7 @@ def _problem(name: str, reason: str) -> str:
 
 @dataclass(frozen=True)
 class IncomingEvent:
-    """A received event, parsed or refused."""
+    """A received event, parsed or rejected."""
 
     attributes: Mapping[str, Any]
     """Attributes for logs, traces and metrics."""
@@ -272,7 +272,7 @@ class IncomingEvent:
 
 
 def read(headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext) -> IncomingEvent:
-    """Parse a message with lower-case header names. Raises InvalidEvent if it is no CloudEvent."""
+    """Parse a message with lowercase header names. Raises InvalidEvent if it is not a CloudEvent."""
     return parse_received(decode(headers, body), context)
 
 
@@ -281,33 +281,33 @@ def read_batch(
 ) -> list[IncomingEvent | InvalidEvent]:
     """Parse a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
     return [
-        each if isinstance(each, InvalidEvent) else parse_received(each, context)
-        for each in decode_batch(headers, body)
+        received if isinstance(received, InvalidEvent) else parse_received(received, context)
+        for received in decode_batch(headers, body)
     ]
 
 
-def pack(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
+def serialize_message(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
     """Serialize a message for storage, with only the headers that belong to its event."""
-    own = {name: text for name, text in headers if name == "content-type" or name.startswith("ce-")}
-    return json.dumps({"headers": own, "body": base64.b64encode(body).decode()}).encode()
+    event_headers = {name: text for name, text in headers if name == "content-type" or name.startswith("ce-")}
+    return json.dumps({"headers": event_headers, "body": base64.b64encode(body).decode()}).encode()
 
 
-def read_packed(message: bytes, extensions: Mapping[str, Any], context: RequestContext) -> IncomingEvent:
+def read_stored(message: bytes, extensions: Mapping[str, Any], context: RequestContext) -> IncomingEvent:
     """Parse a stored message, with additional attributes."""
-    kept = json.loads(message)
-    received = decode(kept["headers"].items(), base64.b64decode(kept["body"]))
+    stored = json.loads(message)
+    received = decode(stored["headers"].items(), base64.b64decode(stored["body"]))
     return parse_received(replace(received, attributes={**received.attributes, **extensions}), context)
 
 
 def parse_received(received: Received, context: RequestContext) -> IncomingEvent:
     """Return the typed event of a decoded one; the request's context is not changed."""
-    own = replace(context, log={})
-    own.use_attributes(received.attributes)
+    event_context = replace(context, log={})
+    event_context.use_attributes(received.attributes)
     attributes = {name: received.attributes[name] for name in _LOGGED if name in received.attributes}
-    read_as = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
+    parser = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     try:
         return IncomingEvent(
-            attributes, received.mode, read_as(received.attributes, received.data, **own.ids)
+            attributes, received.mode, parser(received.attributes, received.data, **event_context.ids)
         )
     except InvalidEvent as error:
         return IncomingEvent(attributes, received.mode, error)

@@ -17,19 +17,22 @@ from automation.events.model import Kind as EventKind
 from automation.outbox.outbox import OUTCOMES, OutboxStats
 from automation.periodic_tasks import PeriodicTask
 
-MAX_NAMED: Final = 200
-"""Series of one metric. Where more functions are in trouble, it is not their own."""
+MAX_SERIES: Final = 200
+"""Maximum series per metric. If more functions are failing, the cause is not specific to them."""
 FAILING_SECONDS: Final = 300.0
-"""How long an event counts as failing after its last try; a success may have gone to another replica."""
+"""How long an event counts as failing after its last attempt.
+
+Its success may have gone to another replica.
+"""
 
 _Numbers = TypeVar("_Numbers")
-_REMEMBERED: Final = 2000
+_MAX_TRACKED_EVENTS: Final = 2000
 _LABELS: Final = ("function", "name")
-"""The name of a function's objects, as its own metrics have it, and the one that people use."""
+"""The name of a function's objects, as in its own metrics, and its user-facing name."""
 
 
-class Scraped(Collector):
-    """Collects what one of the functions below makes of the numbers that `read` returns."""
+class CallbackCollector(Collector):
+    """Collects the metrics that a function of this module derives from the result of `read`."""
 
     def __init__(self, metrics: Callable[[_Numbers], Iterable[Metric]], read: Callable[[], _Numbers]) -> None:
         self._collect: Callable[[], Iterable[Metric]] = lambda: metrics(read())
@@ -39,30 +42,30 @@ class Scraped(Collector):
         return self._collect()
 
 
-def of_outbox(numbers: OutboxStats) -> Iterable[Metric]:
+def outbox_metrics(stats: OutboxStats) -> Iterable[Metric]:
     """Yield the outbox's metrics; every series of the counter exists from the start."""
     text = "Attempts to send an event, by outcome: sent, failed (will be retried), refused (dropped)."
     sent = CounterMetricFamily("knative_lambda_outbox_events", text, labels=("kind", "outcome"))
     for kind in EventKind:
         for outcome in OUTCOMES:
-            sent.add_metric((kind.value, outcome), numbers.counts.get((kind.value, outcome), 0))
-    age = max(0.0, time.time() - numbers.oldest.timestamp()) if numbers.oldest else 0.0
+            sent.add_metric((kind.value, outcome), stats.counts.get((kind.value, outcome), 0))
+    age = max(0.0, time.time() - stats.oldest.timestamp()) if stats.oldest else 0.0
     yield sent
-    yield _gauge("outbox_functions", "Functions with unsent events in their outbox.", numbers.waiting)
+    yield _gauge("outbox_functions", "Functions with unsent events in their outbox.", stats.waiting)
     yield _gauge("outbox_age_seconds", "Age of the oldest unsent event.", age)
 
 
-def of_durable_runs(numbers: DurableMetrics) -> Iterable[Metric]:
+def durable_run_metrics(stats: DurableMetrics) -> Iterable[Metric]:
     """Yield the metrics of durable runs."""
     text = "Durable runs, by outcome: begun, succeeded, failed, timed_out, stopped."
-    yield _by_outcome("knative_lambda_durable_runs", text, numbers.outcomes)
+    yield _by_outcome("knative_lambda_durable_runs", text, stats.outcomes)
     text = "Durable runs that were due to resume at least a minute ago and have not resumed."
-    yield _gauge("durable_overdue_runs", text, numbers.overdue)
+    yield _gauge("durable_overdue_runs", text, stats.overdue)
     text = "1 if the storage lets several writers create the same object, so that runs can lose steps."
-    yield _gauge("durable_storage_unsafe", text, numbers.is_storage_unsafe)
+    yield _gauge("durable_storage_unsafe", text, stats.is_storage_unsafe)
 
 
-def of_gates(counts: Mapping[str, int]) -> Iterable[Metric]:
+def gate_metrics(counts: Mapping[str, int]) -> Iterable[Metric]:
     """Yield the number of plans that needed approval."""
     text = (
         "Plans that matched an approval gate, by outcome: parked (pending approval), approved, "
@@ -71,13 +74,13 @@ def of_gates(counts: Mapping[str, int]) -> Iterable[Metric]:
     yield _by_outcome("knative_lambda_gated_plans", text, counts)
 
 
-def of_drift(counts: Mapping[str, int]) -> Iterable[Metric]:
+def drift_metrics(counts: Mapping[str, int]) -> Iterable[Metric]:
     """Yield the number of drift checks."""
     text = "Function drift checks, by outcome: clean, drifted, healed (repaired after drifted), failed."
     yield _by_outcome("knative_lambda_drift_checks", text, counts)
 
 
-def of_periodic_tasks(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
+def periodic_task_metrics(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
     """Yield the failures of this replica's background tasks; every task has its series from the start."""
     text = "Background task runs that failed, entirely or for some objects."
     runs = CounterMetricFamily("knative_lambda_background_task_failures", text, labels=("task",))
@@ -90,18 +93,20 @@ def of_periodic_tasks(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
     yield failing
 
 
-def of_troubles(found: HealthMonitor) -> Iterable[Metric]:
-    """Yield the metrics that name functions in trouble. Others have no series."""
-    yield _named("failed_calls", "Invocations that failed in the last ten minutes.", found.failed_calls)
+def failing_function_metrics(troubles: HealthMonitor) -> Iterable[Metric]:
+    """Yield the per-function failure metrics. Healthy functions have no series."""
+    yield _per_function_gauge(
+        "failed_calls", "Invocations that failed in the last ten minutes.", troubles.failed_calls
+    )
     for name, text, functions in (
-        ("broken_functions", "1 if the function's revision fails to start.", found.broken),
+        ("broken_functions", "1 if the function's revision fails to start.", troubles.broken),
         (
             "unknown_functions",
             "1 if the function exists in the cluster but not in the state backend.",
-            found.unknown,
+            troubles.unknown,
         ),
     ):
-        yield _named(name, text, dict.fromkeys(sorted(functions), 1))
+        yield _per_function_gauge(name, text, dict.fromkeys(sorted(functions), 1))
 
 
 def _gauge(name: str, text: str, value: float) -> Metric:
@@ -109,20 +114,20 @@ def _gauge(name: str, text: str, value: float) -> Metric:
 
 
 def _by_outcome(name: str, text: str, counts: Mapping[str, int]) -> Metric:
-    found = CounterMetricFamily(name, text, labels=("outcome",))
+    family = CounterMetricFamily(name, text, labels=("outcome",))
     for outcome, count in counts.items():
-        found.add_metric((outcome,), count)
-    return found
+        family.add_metric((outcome,), count)
+    return family
 
 
-def _named(name: str, text: str, values: Mapping[FunctionId, int]) -> Metric:
+def _per_function_gauge(name: str, text: str, values: Mapping[FunctionId, int]) -> Metric:
     family = GaugeMetricFamily(f"knative_lambda_{name}", text, labels=_LABELS)
-    for function, value in islice(values.items(), MAX_NAMED):
+    for function, value in islice(values.items(), MAX_SERIES):
         family.add_metric((function.name, str(function)), value)
     return family
 
 
-class Kind(NamedTuple):
+class EventKey(NamedTuple):
     """Events of one type for one function."""
 
     event_type: str
@@ -130,29 +135,29 @@ class Kind(NamedTuple):
 
 
 class FailingEvents(Collector):
-    """Remembers events that failed by the platform's fault, which come again. For one event loop."""
+    """Tracks events that failed because of the platform and will be retried. Not thread-safe."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._failed: OrderedDict[int, tuple[Kind, float]] = OrderedDict()
-        """Kind and time of the last try, by the hash of source and id; the oldest first."""
-        self._kinds: set[Kind] = set()
-        """Those whose last event has failed."""
+        self._failed: OrderedDict[int, tuple[EventKey, float]] = OrderedDict()
+        """The kind and time of the last attempt, by the hash of source and ID, oldest first."""
+        self._kinds: set[EventKey] = set()
+        """The kinds whose latest event failed."""
 
-    def fail(self, event: tuple[str, str], kind: Kind) -> bool:
-        """Note a failed try of the event with this source and id; return whether it is its first."""
+    def record_failure(self, event: tuple[str, str], kind: EventKey) -> bool:
+        """Record a failed attempt of the event with this source and ID. Return True for its first."""
         key = hash((event, kind))
         is_first = self._failed.pop(key, None) is None
         self._failed[key] = kind, self._clock()
         self._kinds.add(kind)
-        if len(self._failed) > _REMEMBERED:
+        if len(self._failed) > _MAX_TRACKED_EVENTS:
             self._failed.popitem(last=False)
-        if len(self._kinds) > 2 * _REMEMBERED:
+        if len(self._kinds) > 2 * _MAX_TRACKED_EVENTS:
             self._kinds &= {kind for kind, _ in self._failed.values()}
         return is_first
 
-    def succeed(self, kind: Kind) -> None:
-        """Note that events of a kind are carried out."""
+    def record_success(self, kind: EventKey) -> None:
+        """Record that an event of this kind was processed."""
         self._kinds.discard(kind)
 
     def collect(self) -> Iterable[Metric]:
@@ -163,8 +168,10 @@ class FailingEvents(Collector):
             labels=("event_type", *_LABELS),
         )
         since = self._clock() - FAILING_SECONDS
-        counts = Counter(kind for kind, at in self._failed.values() if at > since and kind in self._kinds)
-        for (event_type, function), count in counts.most_common(MAX_NAMED):
+        counts = Counter(
+            kind for kind, failed_at in self._failed.values() if failed_at > since and kind in self._kinds
+        )
+        for (event_type, function), count in counts.most_common(MAX_SERIES):
             family.add_metric(
                 (event_type, *((function.name, str(function)) if function else ("", ""))), count
             )

@@ -1,6 +1,6 @@
-"""Limits what a client may cost before its request has begun: the request's head, and idle connections.
+"""Limits the size and duration of request headers, and the number of idle connections.
 
-uvicorn limits heads for h11 only, which is slower; httptools keeps headers of any length, for any time.
+uvicorn limits headers only with h11, which is slower. httptools buffers headers of any size for any time.
 """
 
 import asyncio
@@ -14,13 +14,13 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 from service.request_body import LINGER_IDLE_SECONDS
 
 MAX_HEAD_BYTES: Final = 64 * 1024
-"""Longest request line with its headers, and longest trailers."""
+"""Maximum size of the request line and headers, and of the trailers."""
 MAX_HEADERS: Final = 256
 HEAD_SECONDS: Final = 10.0
-"""How long a head may take from its first byte, and a TLS handshake."""
+"""Timeout for the headers from their first byte, and for a TLS handshake."""
 
 MAX_CONNECTIONS: Final = 1000
-"""Open connections of each port: strangers on one take no place of the Broker's on another."""
+"""Limit per port, so that anonymous clients on one port cannot displace the Broker on another."""
 
 
 class Connection(HttpToolsProtocol):
@@ -30,8 +30,8 @@ class Connection(HttpToolsProtocol):
     """When it was opened, or its latest request began."""
     _in_head = False
     _unread = 0
-    """Bytes since the last complete head or piece of a body."""
-    _refused = False
+    """Bytes received since the last complete headers or body chunk."""
+    _rejected = False
 
     @property
     def _port(self) -> int | None:
@@ -39,68 +39,69 @@ class Connection(HttpToolsProtocol):
 
     @property
     def _is_idle(self) -> bool:
-        """Whether no request is being answered."""
+        """Whether no request is in progress."""
         return self.cycle is None or self.cycle.response_complete
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override] # as in uvicorn
-        """Wait for the first request as long as for the next ones; uvicorn would wait for ever."""
+        """Apply the keep-alive timeout to the first request too. uvicorn would wait forever."""
         super().connection_made(transport)
         self._since = self.loop.time()
-        self._end_at(self._since + self.timeout_keep_alive)
+        self._schedule_timeout(self._since + self.timeout_keep_alive)
         if len(self.connections) > MAX_CONNECTIONS:
-            self._make_room()
+            self._evict_idle()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Forget the connection; uvicorn would keep one that was reset until its time is over."""
+        """Cancel the timer. uvicorn would keep a reset connection until its timeout."""
         super().connection_lost(exc)
         self._unset_keepalive_if_required()
 
     def data_received(self, data: bytes) -> None:
-        """Take bytes. Those of a refused client are discarded, so that it gets to read why."""
-        if self._refused:
+        """Parse received bytes. A rejected client's are discarded, so that it can read the response."""
+        if self._rejected:
             return
         self._unread += len(data)
         super().data_received(data)
         if self._unread > MAX_HEAD_BYTES or len(self.headers or ()) > MAX_HEADERS:
-            self._refuse_head()
+            self._reject_headers()
         elif self._is_idle:
             now, wait = self.loop.time(), self.timeout_keep_alive
-            self._end_at(self._since + HEAD_SECONDS if self._in_head else now + wait)
+            self._schedule_timeout(self._since + HEAD_SECONDS if self._in_head else now + wait)
 
     def on_message_begin(self) -> None:
-        """Begin a head."""
+        """Start the timer for the headers."""
         super().on_message_begin()
         self._since, self._in_head = self.loop.time(), True
 
     def on_headers_complete(self) -> None:
-        """Begin the request, unless its head came at once and is beyond the limits."""
+        """Start the request, unless its headers arrived in one read and exceed the limits."""
         size = len(self.url) + sum(len(name) + len(value) + 4 for name, value in self.headers)
         if size > MAX_HEAD_BYTES or len(self.headers) > MAX_HEADERS:
-            self._refuse_head()
+            self._reject_headers()
             raise HttpParserError
         self._in_head, self._unread = False, 0
         super().on_headers_complete()
-        self.headers = []  # trailers would become headers of the request, past whatever has checked these
+        # Otherwise trailers would be added to the request's headers after those were checked.
+        self.headers = []
 
     def on_body(self, body: bytes) -> None:
-        """Take a piece of a body, which the application limits."""
+        """Receive a body chunk. The application limits the body's size."""
         self._unread = 0
         super().on_body(body)
 
     def on_response_complete(self) -> None:
-        """Wait for the next request, or for the client to take the last answer."""
+        """Wait for the next request, or for the client to read the last response."""
         super().on_response_complete()
         if self.transport.is_closing():
-            self._end_at(self.loop.time() + self.timeout_keep_alive)
+            self._schedule_timeout(self.loop.time() + self.timeout_keep_alive)
 
     def send_400_response(self, msg: str) -> None:
-        """Refuse what is no HTTP."""
-        self._refuse(HTTPStatus.BAD_REQUEST, msg)
+        """Reject invalid HTTP."""
+        self._reject(HTTPStatus.BAD_REQUEST, msg)
 
     def timeout_keep_alive_handler(self) -> None:
-        """End an idle connection, also one whose client does not take its answer."""
+        """Close an idle connection, including one whose client does not read its response."""
         if self._in_head and self._is_idle:
-            self._refuse(
+            self._reject(
                 HTTPStatus.REQUEST_TIMEOUT,
                 f"The request headers did not arrive within {HEAD_SECONDS:g} seconds; retry the request.",
             )
@@ -109,36 +110,38 @@ class Connection(HttpToolsProtocol):
         else:
             self.transport.close()
 
-    def _refuse_head(self) -> None:
-        self._refuse(
+    def _reject_headers(self) -> None:
+        self._reject(
             HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE,
             f"The request headers are too large; allowed: {MAX_HEAD_BYTES} bytes and {MAX_HEADERS} headers.",
         )
 
-    def _refuse(self, status: int, text: str) -> None:
-        """Answer what has not become a request, and end the connection soon."""
-        if self._refused:
+    def _reject(self, status: int, text: str) -> None:
+        """Send an error for input that never became a request, and close the connection shortly."""
+        if self._rejected:
             return
-        self._refused = True
-        if not self._is_idle:  # trailers: the answer to the request may have begun
+        self._rejected = True
+        if not self._is_idle:  # Invalid trailers: the response may already have started.
             self.transport.close()
             return
-        kind = "content-type: text/plain; charset=utf-8"
-        head = f"{kind}\r\ncontent-length: {len(text)}\r\nconnection: close\r\n\r\n"
+        content_type = "content-type: text/plain; charset=utf-8"
+        head = f"{content_type}\r\ncontent-length: {len(text)}\r\nconnection: close\r\n\r\n"
         self.transport.write(STATUS_LINE[status] + (head + text).encode())
         if self.transport.can_write_eof():
             self.transport.write_eof()
-        # Closed at once, it would be reset by what the client still sends, and the answer lost.
+        # Closing at once would let the client's remaining data reset the connection and lose the response.
         self.loop.call_later(LINGER_IDLE_SECONDS, self.transport.abort)
 
-    def _end_at(self, time: float) -> None:
+    def _schedule_timeout(self, time: float) -> None:
         self._unset_keepalive_if_required()
         self.timeout_keep_alive_task = self.loop.call_at(time, self.timeout_keep_alive_handler)
 
-    def _make_room(self) -> None:
-        """Beyond the limit of a port, end the connections there that have been idle for longest."""
-        connections = [each for each in self.connections if isinstance(each, Connection)]
-        beside = [each for each in connections if each._port == self._port]
-        idle = (each for each in beside if each._is_idle)
-        for each in heapq.nsmallest(len(beside) - MAX_CONNECTIONS, idle, key=lambda each: each._since):
-            each.transport.abort()
+    def _evict_idle(self) -> None:
+        """Close the longest-idle connections of a port that is over its limit."""
+        connections = [connection for connection in self.connections if isinstance(connection, Connection)]
+        same_port = [connection for connection in connections if connection._port == self._port]
+        idle = (connection for connection in same_port if connection._is_idle)
+        for connection in heapq.nsmallest(
+            len(same_port) - MAX_CONNECTIONS, idle, key=lambda connection: connection._since
+        ):
+            connection.transport.abort()

@@ -1,4 +1,4 @@
-"""Asks the dead letter service: for clients of the REST API, for the console, and for the events of runs."""
+"""Client of the dead-letter service, for the REST API, the console and retries of runs."""
 
 import datetime
 import json
@@ -24,7 +24,7 @@ from service.request_body import read_body
 from service.request_context import CORRELATION_HEADER
 from service.responses import JSONResponse
 from service.routing import Endpoint
-from service.sessions import RIGHTS_HEADER
+from service.sessions import PERMISSIONS_HEADER
 
 PATHS: Final = {
     "/api/dlq": "GET",
@@ -35,39 +35,39 @@ PATHS: Final = {
     "/api/dlq/purge": "POST",
 }
 
-_LATEST: Final = datetime.timedelta(seconds=30)
-"""Longest time from the end of a function's process to its event's dead letter."""
-_AT_ONCE: Final = 4
-_WAITING: Final = 16
+_MAX_EXIT_DELAY: Final = datetime.timedelta(seconds=30)
+"""Maximum time between a function's exit and the dead letter that it caused."""
+_MAX_CONCURRENT: Final = 4
+_MAX_QUEUED: Final = 16
 _MAX_BODY_BYTES: Final = 64 * 1024
-_BODY_SECONDS: Final = 10.0
-_ANSWERED: Final = ("content-type", "retry-after", "www-authenticate", "allow")
+_BODY_TIMEOUT_SECONDS: Final = 10.0
+_FORWARDED_HEADERS: Final = ("content-type", "retry-after", "www-authenticate", "allow")
 
 _LETTERS: Final = "/api/dlq/letters"
 
 
-class DeadLetters:
-    """Client of the dead letter service; without a URL there are no dead letters. For one event loop.
+class DeadLetterGateway:
+    """Forwards requests to the dead-letter service, if a URL is configured. Not thread-safe.
 
-    The dead letter service has no access to the cluster or to functions' records. So this client adds how
-    processes ended, and removes the data that masks protect.
+    That service has no access to the cluster or to function records. This class therefore adds the reasons
+    for process exits, and removes masked data.
     """
 
     def __init__(self, url: str, automation: Automation) -> None:
         self._automation = automation
-        self._client = DeadLetterClient(url, connections=_AT_ONCE) if url else None
-        self._readers = BoundedExecutor(_AT_ONCE, _WAITING, "dead-letter requests are in progress")
+        self._client = DeadLetterClient(url, connections=_MAX_CONCURRENT) if url else None
+        self._readers = BoundedExecutor(_MAX_CONCURRENT, _MAX_QUEUED, "dead-letter requests are in progress")
 
     def endpoints(self) -> list[Endpoint]:
         """Return the endpoints; the dead letter service checks the forwarded tokens again."""
         return [Endpoint(method, path, self._forward) for path, method in PATHS.items()]
 
     @property
-    def are_kept(self) -> bool:
+    def is_enabled(self) -> bool:
         """Whether there is a dead letter service."""
         return self._client is not None
 
-    async def ask(
+    async def request(
         self,
         request: Request,
         method: str,
@@ -75,26 +75,28 @@ class DeadLetters:
         body: bytes = b"",
         content_type: str = "application/json",
     ) -> DeadLetterResponse:
-        """Ask with the credentials of a request; `target` is path and query. Raises PlatformError."""
-        client = self._required()
-        asked = {
+        """Send a request with the user's credentials. `target` is path and query. Raises PlatformError."""
+        client = self._require_client()
+        headers = {
             "authorization": request.state.handed_on,
             "content-type": content_type,
             CORRELATION_HEADER: request.state.context.correlation_id,
-            RIGHTS_HEADER: ",".join(request.state.holder.sorted_rights),
+            PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
         }
-        answer = await self._readers.run(lambda: client.forward(method, target, asked, body))
-        if method != "GET" or answer.status != 200:
-            return answer
-        visible = await DataAccess.of(self._automation, request).dead_letters(self._explained(answer.body))
-        return replace(answer, body=bytes(JSONResponse(visible).body))
+        response = await self._readers.run(lambda: client.forward(method, target, headers, body))
+        if method != "GET" or response.status != 200:
+            return response
+        visible = await DataAccess.for_request(self._automation, request).dead_letters(
+            self._add_exit_reason(response.body)
+        )
+        return replace(response, body=bytes(JSONResponse(visible).body))
 
     async def probe(self, path: str) -> bytes:
-        """Return what the dead letter service tells everybody at a path. Raises PlatformError."""
-        client = self._required()
+        """Return the body of an unauthenticated path of the dead-letter service. Raises PlatformError."""
+        client = self._require_client()
         return (await self._readers.run(lambda: client.forward("GET", path, {}, b""))).body
 
-    def _required(self) -> DeadLetterClient:
+    def _require_client(self) -> DeadLetterClient:
         if self._client is None:
             raise NotFound(
                 "no dead-letter queue is configured; set DEAD_LETTERS_URL to the URL of the dead-letter "
@@ -102,32 +104,32 @@ class DeadLetters:
             )
         return self._client
 
-    def _explained(self, body: bytes) -> dict[str, Any]:
-        """Return a letter with the reason if its function's process ended over its last delivery.
+    def _add_exit_reason(self, body: bytes) -> dict[str, Any]:
+        """Parse a dead letter, and add the reason if its function exited during the last delivery.
 
-        A proxy answered instead of the function, and knows only that the connection broke off.
+        The recorded error then comes from a proxy, which saw only a broken connection.
         """
         letter: dict[str, Any] = json.loads(body)
-        receiver, kept_at = letter.get("error_destination"), letter.get("kept_at")
-        if letter.get("cause") != SUBSCRIBER_DOWN or not (receiver and kept_at):
+        receiver, timestamp = letter.get("error_destination"), letter.get("kept_at")
+        if letter.get("cause") != SUBSCRIBER_DOWN or not (receiver and timestamp):
             return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]
-        died = datetime.datetime.fromisoformat(kept_at)
-        end = self._automation.process_exits.last_before(name, died)
-        if end is None or died - end.at > _LATEST:
+        dead_lettered_at = datetime.datetime.fromisoformat(timestamp)
+        process_exit = self._automation.process_exits.last_before(name, dead_lettered_at)
+        if process_exit is None or dead_lettered_at - process_exit.at > _MAX_EXIT_DELAY:
             return letter
-        letter["error_data"] = f"the function exited during this invocation: {end.why}"
+        letter["error_data"] = f"the function exited during this invocation: {process_exit.why}"
         return letter
 
     async def _forward(self, request: Request) -> Response:
-        body = await read_body(request, limit_bytes=_MAX_BODY_BYTES, timeout_seconds=_BODY_SECONDS)
+        body = await read_body(request, limit_bytes=_MAX_BODY_BYTES, timeout_seconds=_BODY_TIMEOUT_SECONDS)
         query = request.scope["query_string"].decode("latin-1")
         target = request.scope["raw_path"].decode("latin-1") + (f"?{query}" if query else "")
-        answer = await self.ask(
+        response = await self.request(
             request, request.method, target, body, request.headers.get("content-type", "")
         )
-        kept = {name: answer.headers[name] for name in _ANSWERED if name in answer.headers}
-        return Response(answer.body, answer.status, headers=kept)
+        headers = {name: response.headers[name] for name in _FORWARDED_HEADERS if name in response.headers}
+        return Response(response.body, response.status, headers=headers)
 
     def close(self) -> None:
         """Close the connections."""
@@ -136,57 +138,58 @@ class DeadLetters:
             self._client.close()
 
 
-async def letter_of(letters: DeadLetters, request: Request, run: Run) -> dict[str, Any] | None:
-    """Return a run's dead letter with its body and its `place`; None if none is known.
+async def find_dead_letter(gateway: DeadLetterGateway, request: Request, run: Run) -> dict[str, Any] | None:
+    """Return a run's dead letter with its body and its `place`; None if none is found.
 
-    While the queue is read, its messages are hidden from others: not for pages that refresh themselves.
+    Reading the queue hides its messages from other readers, so pages that refresh automatically must not call
+    this.
     """
     if run.has_event or run.kind != CALL or run.next_try_at or run.succeeded_first_try:
         return None
     try:
-        letter, place = await _letter_id(letters, request, run)
-        if not letter:
+        letter_id, queue = await _find_letter_id(gateway, request, run)
+        if not letter_id:
             return None
-        target = f"{_LETTERS}/{letter}?place={place}"
-        answer = await letters.ask(request, "GET", target)
-    except PlatformError:  # a run is worth showing without its data
+        target = f"{_LETTERS}/{letter_id}?place={queue}"
+        response = await gateway.request(request, "GET", target)
+    except PlatformError:  # The run is still shown without its data.
         return None
-    if answer.status != 200:
+    if response.status != 200:
         return None
-    found = json.loads(answer.body)
-    return {**(redact_letter(found) if run.is_redacted else found), "place": place}
+    dead_letter = json.loads(response.body)
+    return {**(redact_letter(dead_letter) if run.is_redacted else dead_letter), "place": queue}
 
 
-async def replay(letters: DeadLetters, request: Request, run: Run) -> None:
+async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None:
     """Replay the dead letter with a run's event. Raises StateConflict if there is none."""
-    letter, place = await _letter_id(letters, request, run)
-    if letter:
-        body = json.dumps({"place": place}).encode()
-        answer = await letters.ask(request, "POST", f"{_LETTERS}/{letter}/replay", body)
-        told = json.loads(answer.body) if answer.status in (200, 403) else {}
-        if answer.status == 403:
-            raise AccessDenied(told["error"])
-        if told.get("replayed"):
+    letter_id, queue = await _find_letter_id(gateway, request, run)
+    if letter_id:
+        body = json.dumps({"place": queue}).encode()
+        response = await gateway.request(request, "POST", f"{_LETTERS}/{letter_id}/replay", body)
+        report = json.loads(response.body) if response.status in (200, 403) else {}
+        if response.status == 403:
+            raise AccessDenied(report["error"])
+        if report.get("replayed"):
             return
-        if told:
-            raise DependencyUnavailable(told["stopped"] or told["failures"][0]["error"])
+        if report:
+            raise DependencyUnavailable(report["stopped"] or report["failures"][0]["error"])
     raise StateConflict(
         "the event of this invocation is not stored: it was not sent through the control plane and is "
         "not in the dead-letter queue; ask its sender to resend it"
     )
 
 
-async def _letter_id(letters: DeadLetters, request: Request, run: Run) -> tuple[str, str]:
-    """Return the id and the queue of the dead letter with a run's event; empty: there is none."""
+async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run) -> tuple[str, str]:
+    """Return the ID and queue of the dead letter with a run's event; empty if there is none."""
     event = run.entry.event
     filters = [f"id={start_event_id(run.function, event.source, event.id)}"]
-    if "," not in event.id + event.source:  # it may have reached the function as it was sent
+    if "," not in event.id + event.source:  # The event may have reached the function with its original ID.
         filters.append(f"id={event.id},source={event.source}")
-    for place, wanted in product(DeadLetterQueue, filters) if letters.are_kept else ():
-        query = urlencode({"filter": wanted, "count": 1, "place": place})
-        answer = await letters.ask(request, "GET", f"{_LETTERS}?{query}")
-        if answer.status in (409, 429) or answer.status >= 500:
+    for queue, expression in product(DeadLetterQueue, filters) if gateway.is_enabled else ():
+        query = urlencode({"filter": expression, "count": 1, "place": queue})
+        response = await gateway.request(request, "GET", f"{_LETTERS}?{query}")
+        if response.status in (409, 429) or response.status >= 500:
             raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")
-        if answer.status == 200 and (found := json.loads(answer.body).get("letters")):
-            return str(found[0]["id"]), place
+        if response.status == 200 and (matches := json.loads(response.body).get("letters")):
+            return str(matches[0]["id"]), queue
     return "", ""

@@ -1,7 +1,7 @@
-"""The list of doors: each route of the platform's programs, with its ports and what it wants.
+"""The route policies: each route of the platform's servers, with its ports and authorization.
 
-Routes take their checks from this list (`service/routing.py`). One that is not on it does not start, so
-nobody opens a door without saying for whom. `make docs` generates docs/reference/routes.md from it.
+`service/routing.py` enforces this table. A server does not start if it has a route that is not listed, so
+every route has an explicit policy. `make docs` generates docs/reference/routes.md from it.
 """
 
 import sys
@@ -16,41 +16,41 @@ from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGH
 
 
 class Port(IntEnum):
-    """Ports of the automation service, by their usual numbers. The other programs have the first two."""
+    """The control plane's ports, by their default numbers. The other servers have the first two."""
 
     HTTP = network_policies.HTTP
-    """For the Broker, and for gateways where there is no TLS."""
+    """For the Broker, and for gateways if TLS is not configured."""
     HTTPS = network_policies.SECURE_HTTP
-    """For gateways, and so for everybody whom they let in."""
+    """For gateways, and therefore for every client that they admit."""
     FUNCTIONS = network_policies.DURABLE_HTTP
     BROKER = network_policies.BROKER_HTTP
-    """For the Broker alone, also where a gateway shares the first one."""
+    """Only for the Broker, even if a gateway shares the first port."""
 
 
-NOTHING: Final = "none"
-BROKER: Final = "none (the Broker cannot sign requests)"
-"""The port has to keep others out. A token with a name counts."""
-SENDER: Final = "a signature, or a token with the permission that the event requires"
+ANONYMOUS: Final = "none"
+BROKER_ONLY: Final = "none (the Broker cannot sign requests)"
+"""Network policies must restrict the port. A named token is honoured."""
+EVENT_SENDER: Final = "a signature, or a token with the permission that the event requires"
 """See `service.authorization`: most events need `deploy`."""
-SECRET: Final = "a checkpoint token or callback ID of the run"  # noqa: S105 - a kind of secret
-"""A checkpoint token, or the id of a callback."""
+RUN_SECRET: Final = "a checkpoint token or callback ID of the run"  # noqa: S105 - a kind of secret
+"""A checkpoint token or a callback ID."""
 
-NEIGHBOUR: Final = "the caller is a function of the same tenant"
-"""Its pod has to have the connection `functions`."""
+SAME_TENANT: Final = "the caller is a function of the same tenant"
+"""The calling function must have the `functions` connection."""
 
-_ANYWHERE: Final = (Port.HTTP, Port.HTTPS)
+_DEFAULT_PORTS: Final = (Port.HTTP, Port.HTTPS)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Door:
-    """One method at one path, on some ports."""
+class RoutePolicy:
+    """The ports and required authorization of one method and path."""
 
     method: str
     path: str
     """A template, with parameters in braces."""
     wants: str
-    """A right of `token_rules.RIGHTS`, or one of the texts above."""
-    ports: tuple[Port, ...] = _ANYWHERE
+    """A permission in `token_rules.RIGHTS`, or one of the requirements above."""
+    ports: tuple[Port, ...] = _DEFAULT_PORTS
     in_browsers: bool = False
     """Whether a browser session or an identity provider's token is enough.
 
@@ -58,31 +58,33 @@ class Door:
     """
 
 
-def _doors(
-    wants: str, *names: str, ports: tuple[Port, ...] = _ANYWHERE, in_browsers: bool = False
-) -> list[Door]:
-    """Return doors by names such as `GET /builds`."""
-    parts = (name.split(" ") for name in names)
+def _routes(
+    requirement: str, *names: str, ports: tuple[Port, ...] = _DEFAULT_PORTS, in_browsers: bool = False
+) -> list[RoutePolicy]:
+    """Return the policies for routes such as `GET /builds`."""
+    pairs = (name.split(" ") for name in names)
     return [
-        Door(method=method, path=path, wants=wants, ports=ports, in_browsers=in_browsers)
-        for method, path in parts
+        RoutePolicy(method=method, path=path, wants=requirement, ports=ports, in_browsers=in_browsers)
+        for method, path in pairs
     ]
 
 
-_PROBES: Final = _doors(NOTHING, "GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
+_PROBES: Final = _routes(
+    ANONYMOUS, "GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics"
+)
 _RUN: Final = "/2025-12-01/durable-executions/{arn:path}"
 _CALLBACK: Final = "/2025-12-01/durable-execution-callbacks/{callback:path}"
 
-SERVICE: Final = (
-    # Triggers and the consumer deliver to `/`. Gateways reach it, too, and there it is like /events.
-    *_doors(BROKER, "POST /", ports=(Port.HTTP,)),
-    *_doors(SENDER, "POST /", ports=(Port.HTTPS,)),
-    *_doors(SENDER, "POST /events", "POST /cloud-events", "POST /cloudevents", "POST /build"),
-    # They start functions of all third parties, so no way from outside may end here.
-    *_doors(BROKER, "POST /foreign-events", "POST /start-events", ports=(Port.BROKER,)),
+CONTROL_PLANE_ROUTES: Final = (
+    # Triggers and the consumer deliver to `/`. For gateways it is an alias of /events.
+    *_routes(BROKER_ONLY, "POST /", ports=(Port.HTTP,)),
+    *_routes(EVENT_SENDER, "POST /", ports=(Port.HTTPS,)),
+    *_routes(EVENT_SENDER, "POST /events", "POST /cloud-events", "POST /cloudevents", "POST /build"),
+    # These invoke the functions of all tenants, so they must not be reachable from outside.
+    *_routes(BROKER_ONLY, "POST /foreign-events", "POST /start-events", ports=(Port.BROKER,)),
     *_PROBES,
-    *_doors(
-        NOTHING,
+    *_routes(
+        ANONYMOUS,
         "OPTIONS /",
         "OPTIONS /events",
         "OPTIONS /cloud-events",
@@ -94,18 +96,18 @@ SERVICE: Final = (
         "GET /asyncapi.json",
         "GET /openapi.json",
     ),
-    *_doors(
-        SECRET,
+    *_routes(
+        RUN_SECRET,
         f"POST {_RUN}/checkpoint",
         f"POST {_RUN}/call",
         f"GET {_RUN}/state",
         f"POST {_CALLBACK}/succeed",
         f"POST {_CALLBACK}/fail",
         f"POST {_CALLBACK}/heartbeat",
-        ports=(*_ANYWHERE, Port.FUNCTIONS),
+        ports=(*_DEFAULT_PORTS, Port.FUNCTIONS),
     ),
-    *_doors(NEIGHBOUR, "POST /functions/{third_party_id}/{parser_id}", ports=(Port.FUNCTIONS,)),
-    *_doors(
+    *_routes(SAME_TENANT, "POST /functions/{third_party_id}/{parser_id}", ports=(Port.FUNCTIONS,)),
+    *_routes(
         READ,
         f"GET {_RUN}",
         f"GET {_RUN}/history",
@@ -120,7 +122,7 @@ SERVICE: Final = (
         "GET /functions/{third_party_id}/{parser_id}/trial",
         "GET /functions/{third_party_id}/{parser_id}/waiting-runs",
         "GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions",
-        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers",  # asks, and changes nothing
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers",  # Read-only, despite POST.
         "GET /builds",
         "GET /builds/{build_id}",
         "GET /builds/{build_id}/attestation",
@@ -133,13 +135,13 @@ SERVICE: Final = (
         "GET /logs",
         "GET /unknown-functions",
         "GET /async-jobs/stats",
-        "GET /broker",  # sends an event that nobody takes
-        "GET /status",  # likewise
+        "GET /broker",  # Sends an event that has no subscribers.
+        "GET /status",  # Also sends such an event.
         "GET /api/dlq",
         "GET /api/dlq/letters",
         "GET /api/dlq/letters/{letter}",
     ),
-    *_doors(
+    *_routes(
         OPERATE,
         f"POST {_RUN}/stop",
         "POST /functions/{third_party_id}/{parser_id}/drift",
@@ -155,15 +157,15 @@ SERVICE: Final = (
         "POST /api/dlq/replay",
         "POST /api/dlq/purge",
     ),
-    *_doors(
+    *_routes(
         DEPLOY,
         "POST /2015-03-31/functions/{function:path}/invocations",
         "PUT /functions/{third_party_id}/{parser_id}/code/{sha256}",
     ),
-    *_doors(APPROVE, "POST /plans/{plan_id}/approve", "POST /plans/{plan_id}/reject"),
+    *_routes(APPROVE, "POST /plans/{plan_id}/approve", "POST /plans/{plan_id}/reject"),
     # The console
-    *_doors(
-        NOTHING,
+    *_routes(
+        ANONYMOUS,
         "GET /",
         "GET /console/sign-in",
         "POST /console/sign-in",
@@ -171,12 +173,12 @@ SERVICE: Final = (
         "GET /console/static/{name}",
         "GET /console/{rest:path}",
     ),
-    *_doors(
+    *_routes(
         READ,
         "GET /builds/{build_id}/logs",
         "GET /console",
         "GET /console/builds/{build_id}",
-        "POST /console/changes",  # the event that it sends may want more
+        "POST /console/changes",  # The event that it sends may require more.
         "GET /console/dead-letters",
         "GET /console/dead-letters/{letter}",
         "GET /console/functions/{third_party_id}/{parser_id}",
@@ -190,7 +192,7 @@ SERVICE: Final = (
         "GET /console/runs/{run_id}/way",
         in_browsers=True,
     ),
-    *_doors(
+    *_routes(
         OPERATE,
         "GET /console/dead-letters/purge",
         "POST /console/dead-letters/purge",
@@ -204,7 +206,7 @@ SERVICE: Final = (
         "POST /console/runs/{run_id}/retry",
         in_browsers=True,
     ),
-    *_doors(
+    *_routes(
         DEPLOY,
         "GET /console/call",
         "POST /console/call",
@@ -215,20 +217,20 @@ SERVICE: Final = (
         "POST /console/new",
         in_browsers=True,
     ),
-    *_doors(
+    *_routes(
         APPROVE,
         "POST /console/plans/{plan_id}/approve",
         "POST /console/plans/{plan_id}/reject",
         in_browsers=True,
     ),
 )
-"""Doors of the automation service. Those of the console are there if it is on."""
+"""Routes of the control plane. The console's routes exist only if it is enabled."""
 
-DEAD_LETTERS: Final = (
-    *_doors(BROKER, "POST /"),
+DEAD_LETTER_ROUTES: Final = (
+    *_routes(BROKER_ONLY, "POST /"),
     *_PROBES,
-    *_doors(READ, "GET /api/dlq", "GET /api/dlq/letters", "GET /api/dlq/letters/{letter}"),
-    *_doors(
+    *_routes(READ, "GET /api/dlq", "GET /api/dlq/letters", "GET /api/dlq/letters/{letter}"),
+    *_routes(
         OPERATE,
         "POST /api/dlq/letters/{letter}/replay",
         "POST /api/dlq/replay",
@@ -236,15 +238,15 @@ DEAD_LETTERS: Final = (
         "POST /dlq/process",
     ),
 )
-"""Doors of the dead letter service. The automation service posts events and forwards requests, too."""
+"""Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 
-CONSUMER: Final = (*_doors(NOTHING, "POST /"), *_PROBES)
-"""Doors of the consumer, which stands for the Broker: whoever reaches it may send."""
+CONSUMER_ROUTES: Final = (*_routes(ANONYMOUS, "POST /"), *_PROBES)
+"""Routes of the consumer. It replaces the Broker, so any client that reaches it can publish."""
 
-PROGRAMS: Final[Mapping[str, Iterable[Door]]] = {
-    "service": SERVICE,
-    "dead letters": DEAD_LETTERS,
-    "consumer": CONSUMER,
+PROGRAMS: Final[Mapping[str, Iterable[RoutePolicy]]] = {
+    "service": CONTROL_PLANE_ROUTES,
+    "dead letters": DEAD_LETTER_ROUTES,
+    "consumer": CONSUMER_ROUTES,
 }
 
 _HEADINGS: Final = {
@@ -295,11 +297,11 @@ def render_page() -> str:
 def _render_tables() -> str:
     """Return one table per server, with one row per path."""
     sections = []
-    for program, doors in PROGRAMS.items():
+    for program, policies in PROGRAMS.items():
         methods: dict[tuple[str, str, str], list[str]] = {}
-        for door in doors:
-            methods.setdefault((door.path, _format_ports(door), _format_requirement(door)), []).append(
-                door.method
+        for policy in policies:
+            methods.setdefault((policy.path, _format_ports(policy), _format_requirement(policy)), []).append(
+                policy.method
             )
         rows = [
             f"| {', '.join(names)} | `{path}` | {ports} | {requirement} |\n"
@@ -310,13 +312,13 @@ def _render_tables() -> str:
     return "\n".join(sections)
 
 
-def _format_ports(door: Door) -> str:
-    return ", ".join(str(int(port)) for port in sorted(door.ports))
+def _format_ports(policy: RoutePolicy) -> str:
+    return ", ".join(str(int(port)) for port in sorted(policy.ports))
 
 
-def _format_requirement(door: Door) -> str:
-    requirement = f"`{door.wants}`" if door.wants in RIGHTS else door.wants
-    return f"{requirement} (token or session)" if door.in_browsers else requirement
+def _format_requirement(policy: RoutePolicy) -> str:
+    requirement = f"`{policy.wants}`" if policy.wants in RIGHTS else policy.wants
+    return f"{requirement} (token or session)" if policy.in_browsers else requirement
 
 
 def write_page(path: Path) -> None:

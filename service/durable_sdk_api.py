@@ -1,9 +1,9 @@
-"""The part of AWS Lambda's API that its durable execution SDKs use, for functions of this platform.
+"""The part of the AWS Lambda API that the durable execution SDKs use.
 
-Beside it functions' wrappers tell how a call goes that takes long (`/call`).
+In addition, runtime wrappers report on long invocations at `/call`.
 
-Whoever names a checkpoint token or the id of a callback may use it: both are secrets of one run. All else
-needs a token of the REST API. AWS's clients send it as their access key id; their signature counts nothing.
+A checkpoint token or a callback ID authorizes its own use, because both are secrets of one run. Everything
+else needs a REST API token. AWS clients send it as their access key ID. Their signature is ignored.
 """
 
 import json
@@ -21,7 +21,7 @@ from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.runs.redaction import WITHHELD
 from service.data_access import DataAccess
-from service.doors import Door
+from service.doors import RoutePolicy
 from service.errors import error_body, error_headers
 from service.request_body import ReadBody
 from service.responses import JSONResponse
@@ -33,17 +33,17 @@ _RUN: Final = _PREFIX + "/durable-executions/{arn:path}"
 _CALLBACK: Final = _PREFIX + "/durable-execution-callbacks/{callback:path}"
 MAX_BYTES: Final = 8 * 1024 * 1024
 """Largest request: a checkpoint with a result of 6 MiB."""
-_DATA: Final = ("Input", "Result", "Error")
-_DENIED: Final = (401, 403)
-_SIGNED: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
+_DATA_FIELDS: Final = ("Input", "Result", "Error")
+_DENIED_STATUSES: Final = (401, 403)
+_SIGV4_CREDENTIAL: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
 
-Do = Callable[[Request, bytes], Awaitable[Response]]
+Operation = Callable[[Request, bytes], Awaitable[Response]]
 
 
 async def is_data_restricted(automation: Automation, request: Request) -> bool:
-    """Return whether the sender of a request may not see the data of the run that it names."""
-    access, runs = DataAccess.of(automation, request), automation.durable_runs
-    return not access.sees_data and await access.is_restricted(await runs.function_of(_run(request)))
+    """Return whether a request's sender may not see the data of the requested run."""
+    access, runs = DataAccess.for_request(automation, request), automation.durable_runs
+    return not access.sees_data and await access.is_restricted(await runs.function_of(_run_id(request)))
 
 
 async def _restrict_all(request: Request) -> bool:
@@ -55,53 +55,57 @@ def endpoints(
     read: ReadBody,
     is_restricted: Callable[[Request], Awaitable[bool]] = _restrict_all,
 ) -> list[Endpoint]:
-    """Return the endpoints. Descriptions and histories omit a run's data where `is_restricted` says so."""
+    """Return the endpoints. Descriptions and histories omit a run's data if `is_restricted`."""
 
-    def endpoint(method: str, path: str, do: Do) -> Endpoint:
-        async def answer(request: Request) -> Response:
+    def endpoint(method: str, path: str, operation: Operation) -> Endpoint:
+        async def handle(request: Request) -> Response:
             try:
-                return await do(request, await read(request) if method == "POST" else b"")
+                return await operation(request, await read(request) if method == "POST" else b"")
             except RequestRejected as error:
-                told = {"Type": "User", "message": str(error)}
-                return JSONResponse(told, error.status, headers={"X-Amzn-ErrorType": error.kind})
+                body = {"Type": "User", "message": str(error)}
+                return JSONResponse(body, error.status, headers={"X-Amzn-ErrorType": error.kind})
 
-        return Endpoint(method, path, answer, _refusal)
+        return Endpoint(method, path, handle, _aws_error_response)
 
     async def checkpoint(request: Request, raw: bytes) -> Response:
-        body = _object(raw)
+        body = _parse_object(raw)
         updates = body.get("Updates") or []
         if not isinstance(updates, list):
             raise RequestRejected("Updates must be a list.")
         token = str(body.get("CheckpointToken"))
-        return JSONResponse(await runs().checkpoint(_run(request), token, updates))
+        return JSONResponse(await runs().checkpoint(_run_id(request), token, updates))
 
     async def report(request: Request, raw: bytes) -> Response:
-        body = _object(raw)
-        await runs().report(_run(request), str(body.get("CheckpointToken")), body.get("Output"))
+        body = _parse_object(raw)
+        await runs().report(_run_id(request), str(body.get("CheckpointToken")), body.get("Output"))
         return JSONResponse({})
 
     async def state(request: Request, raw: bytes) -> Response:
         token = request.query_params.get("CheckpointToken", "")
-        return JSONResponse(await runs().state(str(request.path_params["arn"]), token, *_page(request)))
+        return JSONResponse(
+            await runs().state(str(request.path_params["arn"]), token, *_parse_paging(request))
+        )
 
     async def describe(request: Request, raw: bytes) -> Response:
-        found = await runs().describe(_run(request))
-        return JSONResponse(_redact_execution(found) if await is_restricted(request) else found)
+        execution = await runs().describe(_run_id(request))
+        return JSONResponse(_redact_execution(execution) if await is_restricted(request) else execution)
 
     async def history(request: Request, raw: bytes) -> Response:
-        asked = request.query_params
-        events = await runs().history(_run(request))
-        if asked.get("ReverseOrder") == "true":
+        query = request.query_params
+        events = await runs().history(_run_id(request))
+        if query.get("ReverseOrder") == "true":
             events.reverse()
-        if asked.get("IncludeExecutionData") == "false" or await is_restricted(request):
+        if query.get("IncludeExecutionData") == "false" or await is_restricted(request):
             events = [_without_data(event) for event in events]
-        first, most = _page(request)
-        most = most or 1000
-        more = {"NextMarker": str(first + most)} if len(events) > first + most else {}
-        return JSONResponse({"Events": events[first : first + most], **more})
+        offset, limit = _parse_paging(request)
+        limit = limit or 1000
+        next_marker = {"NextMarker": str(offset + limit)} if len(events) > offset + limit else {}
+        return JSONResponse({"Events": events[offset : offset + limit], **next_marker})
 
     async def stop(request: Request, raw: bytes) -> Response:
-        return JSONResponse({"StopTimestamp": await runs().stop(_run(request), _object(raw) or None)})
+        return JSONResponse(
+            {"StopTimestamp": await runs().stop(_run_id(request), _parse_object(raw) or None)}
+        )
 
     async def invoke(request: Request, raw: bytes) -> Response:
         headers = request.headers
@@ -118,20 +122,20 @@ def endpoints(
             return JSONResponse(error, headers={**run_headers, "X-Amz-Function-Error": "Unhandled"})
         return Response(run.result or "null", headers=run_headers, media_type="application/json")
 
-    def answers(outcome: str) -> Do:
-        async def answer(request: Request, raw: bytes) -> Response:
+    def callback_operation(outcome: str) -> Operation:
+        async def complete_callback(request: Request, raw: bytes) -> Response:
             await runs().complete_callback(request.path_params["callback"], outcome, raw)
             return JSONResponse({})
 
-        return answer
+        return complete_callback
 
     return [
         endpoint("POST", f"{_RUN}/checkpoint", checkpoint),
         endpoint("POST", f"{_RUN}/call", report),
         endpoint("GET", f"{_RUN}/state", state),
         *(
-            endpoint("POST", f"{_CALLBACK}/{each}", answers(each))
-            for each in ("succeed", "fail", "heartbeat")
+            endpoint("POST", f"{_CALLBACK}/{outcome}", callback_operation(outcome))
+            for outcome in ("succeed", "fail", "heartbeat")
         ),
         endpoint("GET", f"{_RUN}/history", history),
         endpoint("POST", f"{_RUN}/stop", stop),
@@ -140,13 +144,13 @@ def endpoints(
     ]
 
 
-def admitting(tokens: Tokens) -> Admit:
-    """Return the check of tokens. The limit of readers' rates does not count here: functions are called."""
+def create_authenticator(tokens: Tokens) -> Admit:
+    """Return a function that checks tokens. The read rate limit does not apply to invocations."""
 
-    async def admit(request: Request, door: Door) -> None:
-        if door.wants in RIGHTS:
-            given = _bearer(request.headers.get("authorization"))
-            request.state.holder = holder = tokens.check(given, door.wants)
+    async def admit(request: Request, policy: RoutePolicy) -> None:
+        if policy.wants in RIGHTS:
+            authorization = _bearer(request.headers.get("authorization"))
+            request.state.holder = holder = tokens.check(authorization, policy.wants)
             request.state.context.set_sender(holder.sender)
 
     return admit
@@ -165,34 +169,34 @@ def _invoke_error(run: Execution) -> Json | None:
     return {"ErrorType": kind, "ErrorMessage": message, "Status": status, "DurableExecutionArn": run.arn}
 
 
-def _refusal(request: Request, error: PlatformError) -> Response:
-    """Answer an error also in the fields that AWS's clients read."""
-    whose = "User" if error.status < 500 else "Service"
-    told = {**error_body(error, request.state.context), "Type": whose, "message": error.message}
-    kind = {"X-Amzn-ErrorType": "AccessDeniedException"} if error.status in _DENIED else {}
-    return JSONResponse(told, error.status, headers={**error_headers(error), **kind})
+def _aws_error_response(request: Request, error: PlatformError) -> Response:
+    """Return an error response that also has the fields that AWS clients read."""
+    fault_type = "User" if error.status < 500 else "Service"
+    body = {**error_body(error, request.state.context), "Type": fault_type, "message": error.message}
+    type_header = {"X-Amzn-ErrorType": "AccessDeniedException"} if error.status in _DENIED_STATUSES else {}
+    return JSONResponse(body, error.status, headers={**error_headers(error), **type_header})
 
 
 def _bearer(authorization: str | None) -> str | None:
-    """Return the header with the access key id of AWS's clients as its token."""
-    found = _SIGNED.match(authorization or "")
-    return f"Bearer {found[1]}" if found else authorization
+    """Convert a SigV4 Authorization header to a bearer token, using its access key ID."""
+    match = _SIGV4_CREDENTIAL.match(authorization or "")
+    return f"Bearer {match[1]}" if match else authorization
 
 
-def _run(request: Request) -> str:
-    """Return the id of a run, which its ARN ends with."""
+def _run_id(request: Request) -> str:
+    """Return the run ID at the end of the request's ARN."""
     return str(request.path_params["arn"]).rpartition("/")[2]
 
 
-def _page(request: Request) -> tuple[int, int]:
-    """Return where a page begins, and how many items it has at most; 0: as usual. Raises Refused."""
-    marker, most = (request.query_params.get(name, "") for name in ("Marker", "MaxItems"))
-    if not all(text.isdecimal() for text in (marker, most) if text):
+def _parse_paging(request: Request) -> tuple[int, int]:
+    """Return a page's offset and maximum size, which is 0 for the default. Raises Refused."""
+    marker, limit = (request.query_params.get(name, "") for name in ("Marker", "MaxItems"))
+    if not all(text.isdecimal() for text in (marker, limit) if text):
         raise RequestRejected("Marker and MaxItems must be numbers.")
-    return int(marker or 0), int(most or 0)
+    return int(marker or 0), int(limit or 0)
 
 
-def _object(raw: bytes) -> dict[str, Any]:
+def _parse_object(raw: bytes) -> dict[str, Any]:
     try:
         body = json.loads(raw or b"{}")
     except (ValueError, RecursionError) as error:
@@ -213,5 +217,5 @@ def _redact_execution(execution: dict[str, Any]) -> dict[str, Any]:
 def _without_data(event: dict[str, Any]) -> dict[str, Any]:
     """Return an event of a history without results, inputs and errors."""
     kind = f"{event['EventType']}Details"
-    kept = {name: {} if name in _DATA else value for name, value in event[kind].items()}
-    return {**event, kind: kept}
+    details = {name: {} if name in _DATA_FIELDS else value for name, value in event[kind].items()}
+    return {**event, kind: details}

@@ -34,7 +34,7 @@ class NotIdentified(Unauthorized):
 
 
 class AccessDenied(PlatformError):
-    """The sender has no right to do this."""
+    """The sender lacks the required permission."""
 
     fault = Fault.SENDER
     status = 403
@@ -50,7 +50,7 @@ class NotFound(PlatformError):
 
 
 class StateConflict(PlatformError):
-    """The present state does not allow the request."""
+    """The current state does not allow the request."""
 
     fault = Fault.SENDER
     status = 409
@@ -95,7 +95,7 @@ class PayloadTooLarge(PlatformError):
 
 
 class UnknownEncoding(PlatformError):
-    """The body is packed by what is not read here."""
+    """The body's content encoding is not supported."""
 
     fault = Fault.SENDER
     status = 415
@@ -113,16 +113,16 @@ class StillProcessing(DependencyUnavailable):
 
 
 class ShuttingDown(DependencyUnavailable):
-    """The process ends before the event is processed; another replica, or the next process, can take it."""
+    """The process is shutting down. Another replica, or the next process, can process the event."""
 
 
 def error_body(error: PlatformError, context: RequestContext) -> dict[str, Any]:
     """Return the JSON body of an error response."""
-    shown = context.reads or error.public is None
+    shows_details = context.reads or error.public is None
     return {
-        "error": error.message if shown else error.public,
+        "error": error.message if shows_details else error.public,
         "error_type": error.error_type,
-        "details": list(error.details) if shown else [],
+        "details": list(error.details) if shows_details else [],
         "correlation_id": context.correlation_id,
         "trace_id": context.trace_id,
         "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
@@ -154,8 +154,8 @@ def error_headers(error: PlatformError) -> dict[str, str]:
     return headers
 
 
-def refuse_routing(request: Request, error: Exception) -> NoReturn:
-    """Raise our own error for a path or method that Starlette refuses; one of its exception handlers."""
+def raise_routing_error(request: Request, error: Exception) -> NoReturn:
+    """Starlette exception handler that converts a 404 or 405 to a PlatformError."""
     if isinstance(error, HTTPException) and error.status_code == MethodNotAllowed.status:
         raise MethodNotAllowed((error.headers or {}).get("Allow", ""))
     raise NotFound("no route exists at this path; send events to POST /")

@@ -1,4 +1,4 @@
-"""Turns an HTTP message with events into its response; independent of the web framework."""
+"""Processes an HTTP message with events and builds its response, without a web framework."""
 
 import asyncio
 import datetime
@@ -28,8 +28,16 @@ from automation.functions import replies
 from automation.functions.approvals import PARKED
 from automation.functions.replies import ACCEPTED
 from automation.ports import NULL_TRACER, Span, Tracer
-from service.authorization import admitted
-from service.cloudevents import IncomingEvent, answer_body, encode_reply, is_batch, pack, read, read_batch
+from service.authorization import authorize_event
+from service.cloudevents import (
+    IncomingEvent,
+    encode_reply,
+    is_batch,
+    read,
+    read_batch,
+    reply_body,
+    serialize_message,
+)
 from service.errors import StillProcessing, error_body
 from service.logs import current_request, fields, level_of
 from service.metrics import Metrics
@@ -56,7 +64,7 @@ def _log_late_outcome(task: asyncio.Task[Reply]) -> None:
 
 
 @dataclass(frozen=True)
-class Answer:
+class EventResponse:
     """Response to a message."""
 
     status: int
@@ -75,9 +83,9 @@ class _Result:
 
 
 class CloudEventHandler:
-    """Decodes HTTP messages into events, has automation process them, and encodes the replies.
+    """Decodes HTTP messages into events, passes them to automation, and encodes the replies.
 
-    Work continues after its request has timed out, so that the repeated event finds it done.
+    Processing continues after a request has timed out, so that a retry finds the result.
     """
 
     def __init__(
@@ -94,7 +102,7 @@ class CloudEventHandler:
 
     async def handle(
         self, headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext
-    ) -> Answer:
+    ) -> EventResponse:
         """Return the response to a message. Raises PlatformError, but not for single events of a batch."""
         pairs = list(headers)
         long_messages.admit(len(body))
@@ -104,29 +112,30 @@ class CloudEventHandler:
         try:
             incoming = await long_messages.run(len(body), read, pairs, body, context)
         except InvalidEvent:
-            context.add_ids(header_attributes(dict(pairs)))  # binary mode has them, whatever the body is
+            # In binary mode the IDs are available even if the body is invalid.
+            context.add_ids(header_attributes(dict(pairs)))
             raise
-        event, reply = await self.carry_out(incoming, context)
+        event, reply = await self.process(incoming, context)
         if reply.status == PARKED:
-            await self.keep(reply, pack(pairs, body))
+            await self.store_plan_event(reply, serialize_message(pairs, body))
         if reply.answer:
-            return Answer(reply.answer.status, dict(reply.answer.headers), reply.answer.body)
+            return EventResponse(reply.answer.status, dict(reply.answer.headers), reply.answer.body)
         now, source = datetime.datetime.now(datetime.UTC), self._settings.source
         message = encode_reply(event.meta, reply, source=source, trace_id=context.trace_id, now=now)
-        return Answer(_status(reply), message.headers, message.body)
+        return EventResponse(_status(reply), message.headers, message.body)
 
-    async def carry_out(
+    async def process(
         self, incoming: IncomingEvent, context: RequestContext, *, again: bool = False
     ) -> tuple[Event, Reply]:
-        """Count and process one event; return it with the reply. Raises PlatformError.
+        """Count and process one event, and return it with the reply. Raises PlatformError.
 
-        `again`: the platform has kept the event, and its sender chooses nothing of it.
+        `is_replay` marks a stored event, whose content the sender did not choose.
         """
-        context.describe_unread(incoming.attributes)  # also for the log line of an event that is refused
+        context.describe_unread(incoming.attributes)  # Also needed for the log line of a rejected event.
         event_type = incoming.attributes["type"]
         self._metrics.count_event(event_type, incoming.mode)
         minor = event_type in NOTICE_TYPES
-        serving = (self._tracer if context.traceparent or not minor else NULL_TRACER).span(
+        span_context = (self._tracer if context.traceparent or not minor else NULL_TRACER).span(
             f"CloudEvents Process {metric_label(event_type)}",
             parent=context.traceparent,
             began_ns=context.began_ns,
@@ -135,13 +144,13 @@ class CloudEventHandler:
         )
         ids = incoming.attributes["source"], incoming.attributes["id"]
         function = None if isinstance(incoming.event, InvalidEvent) else incoming.event.function
-        with serving as span, self._metrics.answering(event_type, ids, function):
+        with span_context as span, self._metrics.measure_event(event_type, ids, function):
             if span.traceparent:
                 # Later steps, the build's Job included, are children of this span.
                 context.traceparent = span.traceparent
                 span.set_attributes(_span_attributes(incoming, context))
-            event = self._admitted(incoming, context, again=again)
-            reply = await self._reply(event)
+            event = self._admit(incoming, context, is_replay=again)
+            reply = await self._dispatch(event)
             if not context.reads:
                 reply = replies.redact(reply)
             context.log["reply_status"] = reply.status
@@ -150,12 +159,12 @@ class CloudEventHandler:
             return event, reply
 
     async def drain(self, timeout_seconds: float) -> None:
-        """Wait for work that continues after its request was answered, at most `timeout_seconds`."""
+        """Wait up to `timeout_seconds` for work that continues after its response was sent."""
         if self._running:
             await asyncio.wait(self._running, timeout=timeout_seconds)
 
-    def _admitted(self, incoming: IncomingEvent, context: RequestContext, *, again: bool) -> Event:
-        """Return the event if it is valid and within its sender's rights and limits. Raises PlatformError."""
+    def _admit(self, incoming: IncomingEvent, context: RequestContext, *, is_replay: bool) -> Event:
+        """Return the event if it is valid, authorized and within the rate limits. Raises PlatformError."""
         if isinstance(incoming.event, InvalidEvent):
             raise incoming.event
         event, meta = incoming.event, incoming.event.meta
@@ -166,17 +175,17 @@ class CloudEventHandler:
         if any(getattr(meta, name) != value for name, value in overrides.items()):
             meta = replace(meta, **overrides)
             event = replace(event, meta=meta)
-        event = admitted(event, context.sender, again=again)
+        event = authorize_event(event, context.sender, again=is_replay)
         context.describe(event)
-        # A repeated dry run takes the full work again, so each one counts.
-        known = None if meta.dry_run else (event.function, meta.source, meta.id)
+        # A repeated dry run does all its work again, so each one counts.
+        dedup_key = None if meta.dry_run else (event.function, meta.source, meta.id)
         try:
-            # A build's monitor uses its third party's source; a burst of events there must not block the
+            # A build's monitor uses its tenant's source. A burst of events there must not block the build
             # result.
             if not isinstance(event, BuildComplete | BuildFailed):
-                self._limits.receive(meta.source, known)
+                self._limits.admit_event(meta.source, dedup_key)
             if isinstance(event, BuildRequest):
-                self._limits.admit(event.function.third_party_id, known)
+                self._limits.admit_build(event.function.third_party_id, dedup_key)
         except RateLimited as error:
             self._metrics.rate_limited.labels(error.limit).inc()
             if meta.batch and event.function:
@@ -184,8 +193,8 @@ class CloudEventHandler:
             raise
         return event
 
-    async def _reply(self, event: Event) -> Reply:
-        """Have automation process an event, and wait until the request's timeout. Raises PlatformError."""
+    async def _dispatch(self, event: Event) -> Reply:
+        """Pass an event to automation, and wait until the request's timeout. Raises PlatformError."""
         task = asyncio.create_task(self._automation.handle(event))
         seconds = self._settings.request_timeout_seconds
         self._running.add(task)
@@ -206,8 +215,8 @@ class CloudEventHandler:
         self._metrics.count_outcome(event, reply)
         return reply
 
-    async def keep(self, reply: Reply, message: bytes) -> None:
-        """Store the event of a plan. Raises nothing: approval by another event is still possible."""
+    async def store_plan_event(self, reply: Reply, message: bytes) -> None:
+        """Store a pending plan's event. Never raises, because another event can still approve it."""
         plan_id = str(reply.fields["plan_id"])
         try:
             await self._automation.store_plan_event(plan_id, message)
@@ -218,54 +227,61 @@ class CloudEventHandler:
 
     async def _handle_batch(
         self, batch: list[IncomingEvent | InvalidEvent], context: RequestContext
-    ) -> Answer:
-        """Process all events, those of one function in their order, and return the result of each."""
+    ) -> EventResponse:
+        """Process all events, in order per function, and return the result of each."""
         context = replace(context, batch=Batch())
-        members = (self._handle_member(one, replace(context, position=at)) for at, one in enumerate(batch))
+        members = (
+            self._handle_member(incoming, replace(context, position=position))
+            for position, incoming in enumerate(batch)
+        )
         results = await asyncio.gather(*members)
-        return Answer(*_worst(results), b'{"results":[' + b",".join(one.text for one in results) + b"]}")
+        return EventResponse(
+            *_batch_status(results), b'{"results":[' + b",".join(result.text for result in results) + b"]}"
+        )
 
     async def _handle_member(
         self, incoming: IncomingEvent | InvalidEvent, context: RequestContext
     ) -> _Result:
-        """Process one event of a batch, with a request context of its own."""
-        own = replace(context, log={})
-        current_request.set(own)  # of this event's task
-        result = await self._result(incoming, own)
-        extra = fields(http_status=result.status, **own.log)
+        """Process one event of a batch, with its own request context."""
+        event_context = replace(context, log={})
+        current_request.set(event_context)  # Applies only to this event's task.
+        result = await self._process_member(incoming, event_context)
+        extra = fields(http_status=result.status, **event_context.log)
         logger.log(level_of(result.status), "batch event processed", extra=extra)
         return result
 
-    async def _result(self, incoming: IncomingEvent | InvalidEvent, context: RequestContext) -> _Result:
+    async def _process_member(
+        self, incoming: IncomingEvent | InvalidEvent, context: RequestContext
+    ) -> _Result:
         try:
             if isinstance(incoming, InvalidEvent):
                 raise incoming
-            event, reply = await self.carry_out(incoming, context)
+            event, reply = await self.process(incoming, context)
         except PlatformError as error:
             self._metrics.errors.labels(error.error_type).inc()
             context.add_error(error)
-            return _result(error.status, error_body(error, context), error.retry_after)
+            return _make_result(error.status, error_body(error, context), error.retry_after)
         if reply.answer:
-            text = await long_messages.run(len(reply.answer.body), _shown, reply.answer)
+            text = await long_messages.run(len(reply.answer.body), _format_function_response, reply.answer)
             return _Result(reply.answer.status, text)
-        return _result(_status(reply), answer_body(event.meta, reply, context.trace_id))
+        return _make_result(_status(reply), reply_body(event.meta, reply, context.trace_id))
 
 
-def _result(status: int, body: Mapping[str, object], retry_after: float | None = None) -> _Result:
+def _make_result(status: int, body: Mapping[str, object], retry_after: float | None = None) -> _Result:
     return _Result(status, to_json_text({"http_status": status, **body}), retry_after)
 
 
-def _shown(answer: ResponseEvent) -> bytes:
-    """Return a function's answer as the result of an event in a batch."""
-    return _result(answer.status, response_json(answer)).text
+def _format_function_response(response: ResponseEvent) -> bytes:
+    """Format a function's response as the result of an event in a batch."""
+    return _make_result(response.status, response_json(response)).text
 
 
 def _span_attributes(incoming: IncomingEvent, context: RequestContext) -> dict[str, str]:
-    """Return the attributes of an event's span; ids are cut as in the log."""
+    """Return the attributes of an event's span. IDs are truncated as in the log."""
     names = {"event_id": "id", "event_source": "source", "event_type": "type", "event_subject": "subject"}
-    found = {name: incoming.attributes.get(key) for name, key in names.items()}
+    values = {name: incoming.attributes.get(key) for name, key in names.items()}
     attributes = {
-        f"cloudevents.{name}": str(value)[:128] for name, value in found.items() if value is not None
+        f"cloudevents.{name}": str(value)[:128] for name, value in values.items() if value is not None
     }
     return {**attributes, "correlation.id": context.correlation_id}
 
@@ -280,16 +296,18 @@ def _add_outcome(span: Span, event: Event, reply: Reply) -> None:
 
 
 def _status(reply: Reply) -> int:
-    """Return the HTTP status of a success: 202 if the work is still to be done (contract, 1.4), else 200."""
+    """Return the HTTP status of a success: 202 if the work is still pending, otherwise 200."""
     return 202 if reply.status == ACCEPTED else 200
 
 
-def _worst(results: Sequence[_Result]) -> tuple[int, dict[str, str]]:
-    """Return status and headers of a batch: those of an event that has to be sent again, if there is one.
+def _batch_status(results: Sequence[_Result]) -> tuple[int, dict[str, str]]:
+    """Return a batch's status and headers: those of an event that must be retried, if any.
 
-    The sender repeats the whole batch then. That does no harm: finished events are recognised.
+    The sender then retries the whole batch. That is safe, because finished events are deduplicated.
     """
-    worst = max(results, key=lambda one: (one.retry_after is not None, one.status), default=_Result(200, b""))
+    worst = max(
+        results, key=lambda result: (result.retry_after is not None, result.status), default=_Result(200, b"")
+    )
     headers = {"content-type": "application/json"}
     if worst.retry_after is not None:
         headers["retry-after"] = str(math.ceil(worst.retry_after))

@@ -12,19 +12,19 @@ from automation.events.model import to_json_text
 from automation.events.types import BUILD_START, TYPES, convert
 from service import asyncapi, openapi, strict_json
 from service.errors import NotFound
-from service.parts import Service
+from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.routing import Endpoint
 
 DOCUMENT_PATH: Final = schemas.PATH + "/{event_type}/{version}"
 
 
-def endpoints(service: Service) -> list[Endpoint]:
+def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def convert_data(request: Request) -> Response:
         """Convert `build.start` data from the version in the query to the one in the path."""
-        _, target = _named(request)
+        _, target = _parse_type_and_version(request)
         source = request.query_params.get("from", "")
         if request.path_params["event_type"] != BUILD_START:
             raise NotFound(f"only {BUILD_START} data can be converted; other types have a single version")
@@ -35,12 +35,12 @@ def endpoints(service: Service) -> list[Endpoint]:
         body = await service.read(request)
         long_messages.admit(len(body))
         return Response(
-            await long_messages.run(len(body), _converted, body, source, target),
+            await long_messages.run(len(body), _convert_body, body, source, target),
             media_type="application/json",
         )
 
     return [
-        Endpoint("GET", schemas.PATH, _listed),
+        Endpoint("GET", schemas.PATH, _list_types),
         Endpoint("GET", "/asyncapi.json", _asyncapi),
         Endpoint("GET", "/openapi.json", openapi.serve),
         Endpoint("GET", DOCUMENT_PATH, _document),
@@ -48,9 +48,9 @@ def endpoints(service: Service) -> list[Endpoint]:
     ]
 
 
-async def _listed(request: Request) -> Response:
+async def _list_types(request: Request) -> Response:
     """List every type with its direction and the paths of its schemas."""
-    listed = [
+    types = [
         {
             "type": kind.name,
             "direction": kind.direction.value,
@@ -58,21 +58,21 @@ async def _listed(request: Request) -> Response:
         }
         for kind in TYPES.values()
     ]
-    return JSONResponse({"types": listed})
+    return JSONResponse({"types": types})
 
 
 async def _asyncapi(request: Request) -> Response:
-    """Answer with the AsyncAPI document; it refers to the schemas served here."""
+    """Return the AsyncAPI document, which references the schemas served here."""
     return JSONResponse(asyncapi.document())
 
 
 async def _document(request: Request) -> Response:
-    """Answer with the schema of the type and version in the path."""
-    event_type, version = _named(request)
+    """Return the schema of the type and version in the path."""
+    event_type, version = _parse_type_and_version(request)
     return JSONResponse(schemas.document(event_type, version), media_type="application/schema+json")
 
 
-def _named(request: Request) -> tuple[str, str]:
+def _parse_type_and_version(request: Request) -> tuple[str, str]:
     """Return type and version from the path. Raises NotFound."""
     event_type, version = request.path_params["event_type"], request.path_params["version"]
     if event_type not in TYPES:
@@ -85,7 +85,7 @@ def _named(request: Request) -> tuple[str, str]:
     return event_type, version
 
 
-def _converted(body: bytes, source: str, target: str) -> bytes:
+def _convert_body(body: bytes, source: str, target: str) -> bytes:
     try:
         data = strict_json.loads(body)
     except strict_json.InvalidJson as error:

@@ -1,10 +1,10 @@
-"""Verifies signatures of events, by Standard Webhooks. Off until there are keys.
+"""Verifies event signatures by the Standard Webhooks scheme, if keys are configured.
 
-A sender signs `{webhook-id}.{webhook-timestamp}.{content}` by HMAC-SHA256 and sends the result in base64 as
-`webhook-signature: v1,...`. The content is the body, in binary mode after the `ce-*` headers
-(`signed_content`): otherwise a build could be turned into a deletion under the same signature.
+A sender signs `{webhook-id}.{webhook-timestamp}.{content}` with HMAC-SHA256, and sends the result in base64
+as `webhook-signature: v1,...`. The content is the body. In binary mode the `ce-*` headers precede it
+(`signed_content`), because otherwise a signed build could be turned into a deletion.
 
-Recognising a repeated call costs two requests to the storage for each signed one.
+Detecting a replayed invocation costs two storage requests for each signed one.
 """
 
 import base64
@@ -25,13 +25,13 @@ TIMESTAMP: Final = "webhook-timestamp"
 SIGNATURE: Final = "webhook-signature"
 
 TOLERANCE_SECONDS: Final = 300
-"""Allowed age of a message, and difference between the clocks; the standard's value."""
+"""Maximum message age and clock skew, as the standard specifies."""
 
 MAX_SIGNATURES: Final = 16
-"""Signatures that are checked in one header; a sender that rotates its key sends two."""
+"""Maximum signatures checked in one header. A sender that rotates its key sends two."""
 
 _VERSION: Final = "v1,"
-_SEND: Final = "see docs/reference/event-api.md#sign-an-event"
+_DOCS_HINT: Final = "see docs/reference/event-api.md#sign-an-event"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,7 +39,7 @@ class SignatureSettings:
     """Keys of signatures, and the paths that require them."""
 
     keys_file: Path | None = None
-    """Accepted keys, one a line; None: no signatures are required."""
+    """Accepted keys, one per line. None: no signatures are required."""
     paths: tuple[str, ...] = ()
     """Paths that accept only signed messages."""
 
@@ -49,7 +49,7 @@ UNSIGNED: Final = SignatureSettings()
 
 
 class Signatures:
-    """Verifies signatures; `clock` returns seconds since 1970."""
+    """Verifies signatures. `clock` returns a Unix timestamp."""
 
     def __init__(self, settings: SignatureSettings, clock: Callable[[], float]) -> None:
         self._keys = SecretLines(settings.keys_file, signature_key) if settings.keys_file else None
@@ -57,26 +57,28 @@ class Signatures:
         self._clock = clock
 
     def check(self, paths: Iterable[str], headers: Collection[tuple[str, str]], body: bytes) -> str:
-        """Verify a message with lower-case header names, if one of these paths requires a signature.
+        """Verify a message with lowercase header names, if one of these paths requires a signature.
 
-        Return its id; empty: none was required. Raises InvalidSignature, or DependencyUnavailable when the
-        keys cannot be read.
+        Returns its ID, or an empty string if no signature is required. Raises InvalidSignature, or
+        DependencyUnavailable if the keys cannot be read.
         """
         if self._keys is None or self._paths.isdisjoint(paths):
             return ""
-        fields = _once(headers)
-        text = f"{fields[ID]}.{self._timely(fields[TIMESTAMP])}."
+        fields = _signature_headers(headers)
+        text = f"{fields[ID]}.{self._check_timestamp(fields[TIMESTAMP])}."
         message = text.encode("latin-1") + signed_content(headers, body)
-        given = [_digest(each) for each in fields[SIGNATURE].split()[:MAX_SIGNATURES]]
-        right = [hmac.digest(key, message, "sha256") for key in self._read(self._keys)]
+        offered = [_parse_signature(signature) for signature in fields[SIGNATURE].split()[:MAX_SIGNATURES]]
+        expected = [hmac.digest(key, message, "sha256") for key in self._load_keys(self._keys)]
         # Every pair is compared, so that the time taken does not reveal a partial match.
-        found = [hmac.compare_digest(one, digest) for one in right for digest in given]
-        if not any(found):
-            raise InvalidSignature(f"{SIGNATURE}: the signature does not match any known key; {_SEND}")
+        matches = [
+            hmac.compare_digest(expected_digest, digest) for expected_digest in expected for digest in offered
+        ]
+        if not any(matches):
+            raise InvalidSignature(f"{SIGNATURE}: the signature does not match any known key; {_DOCS_HINT}")
         return fields[ID]
 
-    def _timely(self, timestamp: str) -> str:
-        """Return a timestamp that is close enough to the clock. Raises InvalidSignature."""
+    def _check_timestamp(self, timestamp: str) -> str:
+        """Return the timestamp if it is within the tolerance. Raises InvalidSignature."""
         seconds = int(timestamp) if timestamp.isascii() and timestamp.isdigit() and len(timestamp) < 16 else 0
         if abs(self._clock() - seconds) > TOLERANCE_SECONDS:
             raise InvalidSignature(
@@ -86,14 +88,14 @@ class Signatures:
         return timestamp
 
     @staticmethod
-    def _read(keys: SecretLines[bytes]) -> tuple[bytes, ...]:
+    def _load_keys(keys: SecretLines[bytes]) -> tuple[bytes, ...]:
         try:
-            known = keys.known()
+            loaded = keys.current()
         except OSError as error:
             raise DependencyUnavailable("cannot read the signing key file") from error
-        if not known:
+        if not loaded:
             raise DependencyUnavailable("the signing key file contains no keys")
-        return known
+        return loaded
 
 
 def signed_content(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
@@ -108,26 +110,26 @@ def signed_content(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
     return "".join(lines).encode("latin-1") + b"\n" + body
 
 
-def _once(headers: Iterable[tuple[str, str]]) -> Mapping[str, str]:
+def _signature_headers(headers: Iterable[tuple[str, str]]) -> Mapping[str, str]:
     """Return the three signature headers. Raises InvalidSignature if one is missing, empty or repeated."""
-    found = [(name, value) for name, value in headers if name in (ID, TIMESTAMP, SIGNATURE)]
-    fields = {name: value for name, value in found if value}
+    pairs = [(name, value) for name, value in headers if name in (ID, TIMESTAMP, SIGNATURE)]
+    fields = {name: value for name, value in pairs if value}
     missing = [name for name in (ID, TIMESTAMP, SIGNATURE) if name not in fields]
-    if missing or len(found) != len(fields):
+    if missing or len(pairs) != len(fields):
         problem = f"{', '.join(missing)}: missing" if missing else f"{', '.join(fields)}: duplicate header"
         raise InvalidSignature(
-            f"{problem}; events sent to this path must be signed, with each header sent once; {_SEND}"
+            f"{problem}; events sent to this path must be signed, with each header sent once; {_DOCS_HINT}"
         )
     return fields
 
 
-def _digest(signature: str) -> bytes:
-    """Return the bytes of `v1,<base64>`; for anything else none, which match no message."""
+def _parse_signature(signature: str) -> bytes:
+    """Return the bytes of `v1,<base64>`. Other formats give empty bytes, which never match."""
     version, comma, digest = signature.partition(",")
-    return (_decoded(digest) or b"") if version + comma == _VERSION else b""
+    return (_decode_base64(digest) or b"") if version + comma == _VERSION else b""
 
 
-def _decoded(text: str) -> bytes | None:
+def _decode_base64(text: str) -> bytes | None:
     try:
         return base64.b64decode(text, validate=True)
     except (binascii.Error, ValueError):

@@ -12,16 +12,16 @@ from service import VERSION
 from service.responses import JSONResponse
 from service.routing import Endpoint, Handle
 
-REUSE_SECONDS: Final = 10.0
+CACHE_SECONDS: Final = 10.0
 """How long the console reuses a check: the kubelet triggers a new one every 5 seconds anyway."""
 
 
 class Health:
-    """Answers probes; `check` returns `ok` or what is wrong for each dependency. The server drains it."""
+    """Serves probes. `check` returns `ok` or an error for each dependency."""
 
     def __init__(self, check: Callable[[], Awaitable[Mapping[str, str]]]) -> None:
         self._check = check
-        self._drains_since: float | None = None
+        self._draining_since: float | None = None
         self._latest: tuple[float, Mapping[str, str]] | None = None
         self._checking = asyncio.Lock()
         self.since = datetime.datetime.now(datetime.UTC)
@@ -29,14 +29,14 @@ class Health:
 
     @property
     def draining(self) -> bool:
-        """Whether the process is shutting down and takes no new work."""
-        return self._drains_since is not None
+        """Whether the process is shutting down and accepts no new work."""
+        return self._draining_since is not None
 
     def drain(self) -> float:
-        """Begin to drain, unless it has begun; return its start on the monotonic clock, in seconds."""
-        if self._drains_since is None:
-            self._drains_since = time.monotonic()
-        return self._drains_since
+        """Start draining, if not already started. Return the monotonic start time in seconds."""
+        if self._draining_since is None:
+            self._draining_since = time.monotonic()
+        return self._draining_since
 
     def endpoints(self, metrics: Handle) -> list[Endpoint]:
         """Return the endpoints of probes, and of Prometheus."""
@@ -49,23 +49,23 @@ class Health:
     async def recent_states(self) -> Mapping[str, str]:
         """Return the state of each dependency, at most 10 seconds old; concurrent callers share one check."""
         async with self._checking:
-            if self._latest and time.monotonic() - self._latest[0] < REUSE_SECONDS:
+            if self._latest and time.monotonic() - self._latest[0] < CACHE_SECONDS:
                 return self._latest[1]
-            return await self._states()
+            return await self._check_dependencies()
 
     async def _live(self, request: Request) -> JSONResponse:
-        """Answer 200. Dependencies do not count: restarting this process would not repair them."""
+        """Return 200. Dependencies are ignored, because restarting this process would not fix them."""
         return JSONResponse({"status": "healthy", "healthy": True, "version": VERSION})
 
     async def _ready(self, request: Request) -> JSONResponse:
-        """Answer 200 if every dependency works, otherwise 503; both list the state of each."""
-        dependencies = await self._states()
+        """Return 200 if every dependency works, otherwise 503. Both list each dependency's state."""
+        dependencies = await self._check_dependencies()
         is_ready = not self.draining and all(state == "ok" for state in dependencies.values())
         status = "draining" if self.draining else "ready" if is_ready else "not_ready"
         body = {"status": status, "ready": is_ready, "dependencies": dependencies, "version": VERSION}
         return JSONResponse(body, status_code=200 if is_ready else 503)
 
-    async def _states(self) -> Mapping[str, str]:
-        found = await self._check()
-        self._latest = time.monotonic(), found
-        return found
+    async def _check_dependencies(self) -> Mapping[str, str]:
+        states = await self._check()
+        self._latest = time.monotonic(), states
+        return states

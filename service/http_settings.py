@@ -1,6 +1,6 @@
-"""Settings of an HTTP server, for all programs that have one.
+"""HTTP server settings that all servers share.
 
-They import no Pulumi and no engine, and no cryptography, which only `service.identity` needs.
+This module must not import Pulumi, the engine or cryptography. Only `service.identity` needs cryptography.
 """
 
 from collections.abc import Mapping
@@ -19,14 +19,14 @@ from service.variables import HOST, PATH, Variables
 
 @dataclass(frozen=True, kw_only=True)
 class IdentitySettings:
-    """An identity provider, and the rights of its users."""
+    """An identity provider, and the permissions of its users."""
 
     issuer: str
     """IDENTITY_ISSUER: `iss` of its ID tokens, and the URL at which its keys are found."""
     audience: str
     """IDENTITY_AUDIENCE: `aud` of its ID tokens, the proxy's client id."""
     rights: Mapping[str, frozenset[str]]
-    """IDENTITY_RIGHTS: rights by group, verified e-mail address or `*`."""
+    """IDENTITY_RIGHTS: permissions by group, verified email address or `*`."""
     sign_out: str = ""
     """IDENTITY_SIGN_OUT: URL at which the proxy ends its session; empty: none."""
 
@@ -36,7 +36,7 @@ class TlsSettings:
     """Port and certificate of HTTPS."""
 
     port: int
-    """TLS_PORT; 0 takes any free one."""
+    """TLS_PORT; 0 selects a free port."""
     certificate: Path
     """TLS_CERT_FILE: the certificate with its intermediate certificates, PEM."""
     key: Path
@@ -51,23 +51,23 @@ class HttpSettings:
     host: str = "127.0.0.1"
     """HOST: address to listen on; by default loopback for local, else every address."""
     port: int = 0
-    """PORT; 0 takes any free one."""
+    """PORT; 0 selects a free port."""
     tls: TlsSettings | None = None
     """TLS_*: port and certificate of HTTPS; None: HTTP only."""
     drain_delay_seconds: float = 0
     """DRAIN_DELAY_SECONDS: how long the unready server still accepts connections after SIGTERM."""
     max_body_bytes: int
-    """MAX_BODY_BYTES: longest request body."""
+    """MAX_BODY_BYTES: maximum size of a request body."""
     body_timeout_seconds: float
     """BODY_TIMEOUT_SECONDS: how long a request's body may take to arrive."""
     request_timeout_seconds: float
     """REQUEST_TIMEOUT_SECONDS: how long a request waits for its event; processing continues after it."""
     api_tokens_file: Path | None
-    """API_TOKENS_FILE: bearer tokens of the REST API, one a line; None: the API refuses every request."""
+    """API_TOKENS_FILE: bearer tokens of the REST API, one per line. None: the API rejects every request."""
     console: bool = False
     """CONSOLE: whether the console is served."""
     console_program: str | None = None
-    """CONSOLE_PROGRAM: how people type `kn-lambda`, for the commands on the console's pages."""
+    """CONSOLE_PROGRAM: how users invoke `kn-lambda`, for the commands on the console's pages."""
     identity: IdentitySettings | None = None
     """IDENTITY_*: identity provider that signs users in to the console; None: they sign in with a token."""
     signatures: SignatureSettings = UNSIGNED
@@ -75,24 +75,24 @@ class HttpSettings:
     webhook_origins: tuple[str, ...] = ()
     """WEBHOOK_ORIGINS: senders whose CloudEvents webhook handshake is accepted, or `*` for all."""
     build_rate: Rate
-    """BUILD_RATE and BUILD_BURST: build requests per second and at once, for each process."""
+    """BUILD_RATE and BUILD_BURST: rate limit of build requests, per process."""
     third_party_build_rate: Rate
-    """THIRD_PARTY_BUILD_RATE and _BURST: build requests of each third party, for each process."""
+    """THIRD_PARTY_BUILD_RATE and _BURST: rate limit of each tenant's build requests, per process."""
     source_rate: Rate = UNLIMITED
-    """SOURCE_RATE and SOURCE_BURST: events of each `source` per second and at once, for each process."""
+    """SOURCE_RATE and SOURCE_BURST: rate limit of each `source`'s events, per process."""
     read_rate: Rate
-    """READ_RATE and READ_BURST: REST requests per second and at once, of all clients together."""
+    """READ_RATE and READ_BURST: rate limit of REST requests, for all clients together."""
     shutdown_grace_seconds: float
     """SHUTDOWN_GRACE_SECONDS: from SIGTERM to the end; below the pod's termination grace period."""
     durable_port: int = 0
-    """DURABLE_PORT: where durable functions record what they have done; 0: on PORT."""
+    """DURABLE_PORT: the port for checkpoints of durable functions. 0: use PORT."""
     broker_port: int = 0
-    """BROKER_PORT: where the Broker delivers events that functions take, and nobody else may; 0: on PORT."""
+    """BROKER_PORT: the port on which only the Broker delivers custom events. 0: use PORT."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ProgramSettings:
-    """What every program is told."""
+    """The settings of every server process."""
 
     log_level: str
     """LOG_LEVEL: debug, info, warn or error."""
@@ -134,14 +134,14 @@ def read_http(
 
 def read_identity(variables: Variables) -> IdentitySettings | None:
     """Return the provider, if one is set; `variables` collects the problems."""
-    earlier = len(variables.problems)
+    problem_count = len(variables.problems)
     fields = ("issuer", "audience", "rights", "sign_out")
     issuer, audience, rights, sign_out = (variables.option(IdentityOptions, field) for field in fields)
     if issuer and audience and rights:
         return IdentitySettings(
             issuer=issuer, audience=audience, rights=rights_of(rights), sign_out=sign_out or ""
         )
-    if (issuer or audience or rights or sign_out) and len(variables.problems) == earlier:
+    if (issuer or audience or rights or sign_out) and len(variables.problems) == problem_count:
         variables.problems.append(
             "IDENTITY_ISSUER, IDENTITY_AUDIENCE and IDENTITY_RIGHTS: set all of them or none"
         )

@@ -21,25 +21,25 @@ from service.errors import NotIdentified
 from service.http_settings import IdentitySettings
 from service.tokens import RIGHTS, Holder
 
-KEPT_SECONDS: Final = 3600.0
-"""How long keys are cached; so long a key that the provider has withdrawn may still be accepted."""
-RENEWED_SECONDS: Final = 60.0
-"""Minimum age of the keys before a token with an unknown key fetches them again: anyone can send one."""
-WAIT_SECONDS: Final = 5.0
+KEY_CACHE_SECONDS: Final = 3600.0
+"""How long keys are cached. A revoked key may be accepted for this long."""
+MIN_REFRESH_SECONDS: Final = 60.0
+"""Minimum age of the keys before an unknown key ID triggers a refresh, since anyone can send one."""
+FETCH_TIMEOUT_SECONDS: Final = 5.0
 """Timeout of a fetch, and the pause after a failed one."""
 
 LEEWAY_SECONDS: Final = 60
-"""Allowed difference between the clocks of provider and service."""
+"""Allowed clock skew between the provider and the control plane."""
 
 ALGORITHMS: Final = tuple(f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (256, 384, 512))
-"""Those with a key pair. With HMAC allowed, anyone could sign a token with the public key as its secret."""
+"""Only asymmetric algorithms. With HMAC, anyone could sign a token with the public key as its secret."""
 
 _TOKEN: Final = re.compile(r"bearer +(eyJ[\w-]*\.[\w-]+\.[\w-]*)", re.IGNORECASE | re.ASCII)
 """A JSON Web Token: three parts, the first a JSON object in Base64. Tokens from a file look different."""
 
-_NAMES: Final = ("email", "preferred_username", "sub")
-"""Claims with a name of the user, which a token of theirs may have, too."""
-_NAME_CHARACTERS: Final = 254
+_NAME_CLAIMS: Final = ("email", "preferred_username", "sub")
+"""Claims that contain a name of the user. An API token of that user may have the same name."""
+_MAX_NAME_LENGTH: Final = 254
 
 _REASONS: Final = {
     "iss": "it was issued by a different issuer",
@@ -48,48 +48,50 @@ _REASONS: Final = {
 
 
 class IssuerKeys:
-    """Caches the JSON Web Key Set that `fetch` returns in a thread; `clock` is monotonic. For one loop."""
+    """Caches the JSON Web Key Set that `fetch` returns. `clock` is monotonic. Not thread-safe."""
 
     def __init__(self, fetch: Callable[[], Any], clock: Callable[[], float]) -> None:
         self._fetch = fetch
         self._clock = clock
         self._keys = KeySet([])
-        self._fetched = self._tried = -math.inf
+        self._fetched_at = self._attempted_at = -math.inf
         self._fetching = asyncio.Lock()
 
-    async def known(self, *, within_seconds: float = KEPT_SECONDS) -> KeySet:
-        """Return keys that are at most so old. Raises DependencyUnavailable."""
-        if self._clock() - self._fetched < within_seconds:
+    async def current(self, *, within_seconds: float = KEY_CACHE_SECONDS) -> KeySet:
+        """Return keys that are at most `max_age_seconds` old. Raises DependencyUnavailable."""
+        if self._clock() - self._fetched_at < within_seconds:
             return self._keys
         async with self._fetching:
             now = self._clock()
-            if now - self._fetched < within_seconds:  # another request has fetched them
+            if now - self._fetched_at < within_seconds:  # Another request has just fetched them.
                 return self._keys
-            if now - self._tried < WAIT_SECONDS:  # or has failed to
+            if (
+                now - self._attempted_at < FETCH_TIMEOUT_SECONDS
+            ):  # Another request has just failed to fetch them.
                 raise DependencyUnavailable(
                     "the last attempt to fetch the identity provider's keys failed; retry shortly"
                 )
             try:
-                self._keys = await self._new()
-                self._fetched = self._clock()
+                self._keys = await self._fetch_keys()
+                self._fetched_at = self._clock()
             finally:
-                self._tried = self._clock()
+                self._attempted_at = self._clock()
             return self._keys
 
-    async def _new(self) -> KeySet:
+    async def _fetch_keys(self) -> KeySet:
         try:
-            async with asyncio.timeout(WAIT_SECONDS):
+            async with asyncio.timeout(FETCH_TIMEOUT_SECONDS):
                 return KeySet.import_key_set(await asyncio.to_thread(self._fetch))
         except TimeoutError:
             raise DependencyUnavailable(
-                f"the identity provider did not send its keys within {WAIT_SECONDS:g} seconds"
+                f"the identity provider did not send its keys within {FETCH_TIMEOUT_SECONDS:g} seconds"
             ) from None
         except (JoseError, ValueError, KeyError, TypeError) as error:
             raise DependencyUnavailable("cannot read the identity provider's keys") from error
 
 
 class Identities:
-    """Verifies ID tokens of one provider; `clock` returns seconds since 1970."""
+    """Verifies one provider's ID tokens. `clock` returns a Unix timestamp."""
 
     def __init__(self, settings: IdentitySettings, keys: IssuerKeys, clock: Callable[[], float]) -> None:
         self._rights = settings.rights
@@ -105,47 +107,53 @@ class Identities:
         )
 
     @staticmethod
-    def token_of(authorization: str | None) -> str:
+    def extract_token(authorization: str | None) -> str:
         """Return the ID token of an Authorization header; empty: there is none."""
-        found = _TOKEN.fullmatch(authorization or "")
-        return found[1] if found else ""
+        match = _TOKEN.fullmatch(authorization or "")
+        return match[1] if match else ""
 
     async def holder(self, token: str) -> Holder:
         """Return the user of an ID token. Raises NotIdentified or DependencyUnavailable."""
         try:
             try:
-                claims = self._read(token, await self._keys.known())
+                claims = self._decode(token, await self._keys.current())
             except InvalidKeyIdError:
-                claims = self._read(token, await self._keys.known(within_seconds=RENEWED_SECONDS))
+                claims = self._decode(token, await self._keys.current(within_seconds=MIN_REFRESH_SECONDS))
             self._claims.validate(claims)
         except (JoseError, ValueError, KeyError, TypeError) as error:
             raise NotIdentified(f"the identity provider's token was rejected: {_reason(error)}") from error
-        return holder_of(claims, self._rights)
+        return holder_from_claims(claims, self._rights)
 
-    def _read(self, token: str, keys: KeySet) -> dict[str, Any]:
+    def _decode(self, token: str, keys: KeySet) -> dict[str, Any]:
         return jwt.decode(token, keys, registry=self._jws).claims
 
 
-def holder_of(claims: Mapping[str, Any], rights: Mapping[str, frozenset[str]]) -> Holder:
-    """Return the user of verified claims, with the rights of their address and groups. Raises NotIdentified.
+def holder_from_claims(claims: Mapping[str, Any], permissions: Mapping[str, frozenset[str]]) -> Holder:
+    """Return the user of verified claims, with the permissions of their email and groups.
 
-    An unverified e-mail address may be false: it gives no rights and is not used as the name. But nobody
-    approves what they have sent under it.
+    An unverified email address may be false. It grants no permissions and is not used as the name, but it
+    still prevents self-approval. Raises NotIdentified.
     """
     email = str(claims.get("email") or "").lower() if claims.get("email_verified") is True else ""
     groups = claims.get("groups")
     names = [EVERYBODY, *(groups if isinstance(groups, list) else [groups])]
-    given = [rights[who] for who in rights if who in names or (email and who.lower() == email)]
+    grants = [
+        permissions[principal]
+        for principal in permissions
+        if principal in names or (email and principal.lower() == email)
+    ]
     name = email or claims["sub"]
-    if not given:
+    if not grants:
         raise NotIdentified(
             f"{name} has no permissions: IDENTITY_RIGHTS lists neither the email address nor any group of "
             "this user"
         )
-    held = frozenset(one for some in given for right in some for one in RIGHTS[right])
-    known = (claims.get(claim) for claim in _NAMES)
-    also = tuple(one[:_NAME_CHARACTERS] for one in known if isinstance(one, str) and one != name)
-    return Holder(name=name, also=also, rights=held, identified=True)
+    granted = frozenset(implied for grant in grants for permission in grant for implied in RIGHTS[permission])
+    claim_names = (claims.get(claim) for claim in _NAME_CLAIMS)
+    aliases = tuple(
+        alias[:_MAX_NAME_LENGTH] for alias in claim_names if isinstance(alias, str) and alias != name
+    )
+    return Holder(name=name, also=aliases, rights=granted, identified=True)
 
 
 def _reason(error: Exception) -> str:

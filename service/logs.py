@@ -1,8 +1,8 @@
 """Writes the log as JSON lines on standard output.
 
-Fields: level, ts, caller, msg, the request's correlation_id and trace_id, and those of `extra=fields(...)`.
-Anything else in `extra` is not written. Event data is never logged, a stack trace only for unexpected errors.
-Keys of durable runs, as in paths of AWS's API, are replaced: whoever reads a log could use them.
+The fields are level, ts, caller, msg, the request's correlation_id and trace_id, and those of
+`extra=fields(...)`. Other `extra` values are not written. Event data is never logged. Stack traces are logged
+only for unexpected errors. Secrets of durable runs, as in paths of the AWS API, are redacted.
 """
 
 import datetime
@@ -19,9 +19,9 @@ PREFIX: Final = "kl_"
 """Prefix of fields in `extra`, which must not collide with attributes of a LogRecord."""
 
 MAX_TEXT_CHARACTERS: Final = 2048
-"""Longest message or field; texts from other systems can be long."""
+"""Maximum length of a message or field. Strings from other systems can be long."""
 
-PROBING: Final = ("GET", "HEAD")
+PROBE_METHODS: Final = ("GET", "HEAD")
 """Methods of probes and scrapes, which are logged at debug level only."""
 
 _NUMBERS: Final = (bool, int, float)
@@ -35,16 +35,16 @@ class JsonFormatter(logging.Formatter):
     """Formats a record as one line of ASCII JSON."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return the line, without its end."""
+        """Return the line, without a line ending."""
         line: dict[str, Any] = {
             "level": _LEVELS.get(record.levelname, record.levelname.lower()),
             "ts": datetime.datetime.fromtimestamp(record.created, datetime.UTC).isoformat(),
             "caller": f"{record.name}:{record.lineno}",
-            "msg": _cut(record.getMessage()),
+            "msg": _truncate(record.getMessage()),
         }
         line.update(_request_fields())
         line.update(
-            (name.removeprefix(PREFIX), _cut(value))
+            (name.removeprefix(PREFIX), _truncate(value))
             for name, value in record.__dict__.items()
             if name.startswith(PREFIX) and value is not None
         )
@@ -76,13 +76,13 @@ def _request_fields() -> dict[str, str]:
     }
 
 
-def _cut(value: Any) -> Any:
+def _truncate(value: Any) -> Any:
     return value if isinstance(value, _NUMBERS) else str(value)[:MAX_TEXT_CHARACTERS]
 
 
 def level_of(status: int, *, method: str = "", is_minor: bool = False) -> int:
-    """Return the log level of a response with this HTTP status; successful minor requests are for debug."""
-    if status < 400 and (is_minor or method in PROBING):
+    """Return the log level for an HTTP status. Successful minor requests are logged at debug."""
+    if status < 400 and (is_minor or method in PROBE_METHODS):
         return logging.DEBUG
     if status >= 500:
         return logging.ERROR

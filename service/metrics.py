@@ -1,8 +1,8 @@
-"""Prometheus metrics of the service. Labels have fixed sets of values.
+"""The control plane's Prometheus metrics.
 
-A label never holds an id, a requested path or any other text of a sender, so that the number of series is
-bounded. Counters of alerts and objectives exist from the start. The few metrics that name functions and
-senders' types are kept apart, and have limits.
+Labels have fixed sets of values. They never contain an ID, a request path or other client input, so the
+number of series is bounded. Counters that alerts and objectives use exist from the start. The few metrics
+that name functions or custom event types are in a separate registry, and have limits.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ from automation.functions.approvals import PARKED
 from automation.functions.replies import REFUSED
 from service import VERSION
 from service.cloudevents import Mode
-from service.collectors import MAX_NAMED, FailingEvents, Kind
+from service.collectors import MAX_SERIES, EventKey, FailingEvents
 from service.errors import UnexpectedError
 from service.middleware import RequestMetrics
 from service.rate_limits import LIMITS, RateLimited
@@ -40,8 +40,7 @@ BUILD_BUCKETS: Final = (5, 10, 20, 30, 60, 90, 120, 180, 300, 600, 1800)
 """Seconds; up to a build's deadline."""
 
 OUTCOMES: Final = ("success", "refused", "limited", "failed")
-"""Outcomes of an event: processed, refused for a mistake of its sender, refused by a rate limit, or failed
-because of the service or a dependency."""
+"""Event outcomes: processed, client error, rate limited, or control plane or dependency failure."""
 
 OTHER_REASON: Final = "other"
 """Label of build failures with a reason that the build monitor does not know."""
@@ -49,10 +48,10 @@ OTHER_REASON: Final = "other"
 SKIPPED: Final = "skipped"
 """The reply status of an event that has changed nothing."""
 
-_TYPE_CHARACTERS: Final = 128
+_MAX_TYPE_LENGTH: Final = 128
 
 
-def _asks_for_a_build(event: Event) -> bool:
+def _requests_build(event: Event) -> bool:
     """Return whether an event needs a build; images and configurations are rolled out without one."""
     return isinstance(event, BuildStart) or (
         isinstance(event, FunctionDeploy) and event.has_source and not event.image
@@ -60,15 +59,15 @@ def _asks_for_a_build(event: Event) -> bool:
 
 
 class Metrics(RequestMetrics):
-    """All metrics of one application; `stats` tells of its queue of events."""
+    """All metrics of one application. `stats` returns the state of its event queue."""
 
     def __init__(self, stats: Callable[[], Stats]) -> None:
         super().__init__(error.error_type for error in (DependencyUnavailable, Saturated, UnexpectedError))
-        self._event_metrics(stats)
-        self._build_metrics()
-        self._named_metrics()
+        self._register_event_metrics(stats)
+        self._register_build_metrics()
+        self._register_restricted_metrics()
 
-    def _event_metrics(self, stats: Callable[[], Stats]) -> None:
+    def _register_event_metrics(self, stats: Callable[[], Stats]) -> None:
         self.received = self._counter("cloudevents_received_total", "CloudEvents decoded.", type=(), mode=())
         text = "CloudEvents processed, by outcome."
         self.events = self._counter(
@@ -91,7 +90,7 @@ class Metrics(RequestMetrics):
         text = "Maximum number of events that can be queued or in progress at once."
         self.watch("knative_lambda_queue_limit", text, lambda: stats().limit)
 
-    def _build_metrics(self) -> None:
+    def _register_build_metrics(self) -> None:
         text = "Build requests, by outcome."
         self.build_requests = self._counter("build_requests_total", text, status=("success", "error"))
         self.rate_limited = self._counter(
@@ -104,24 +103,24 @@ class Metrics(RequestMetrics):
         self.build_seconds = self._histogram("build_duration_seconds", text, BUILD_BUCKETS, status=())
         self._gauge("knative_lambda_build_info", "The running version.", "version").labels(VERSION).set(1)
 
-    def _named_metrics(self) -> None:
-        self.named = CollectorRegistry()
-        """Metrics whose labels are not for everybody."""
-        self.everything = CollectorRegistry()
-        self.everything.register(self.registry)
-        self.everything.register(self.named)
+    def _register_restricted_metrics(self) -> None:
+        self.restricted_registry = CollectorRegistry()
+        """Metrics whose labels must not be shown to external clients."""
+        self.full_registry = CollectorRegistry()
+        self.full_registry.register(self.registry)
+        self.full_registry.register(self.restricted_registry)
         self._failing = FailingEvents()
-        self.named.register(self._failing)
+        self.restricted_registry.register(self._failing)
         self._withheld_types: set[str] = set()
         self._withheld = Counter(
             "knative_lambda_withheld_events_total",
             "Events dropped because only functions of other tenants subscribe to them.",
             ("event_type", "third_party"),
-            registry=self.named,
+            registry=self.restricted_registry,
         )
 
     def watch_state(self, is_unsafe: Callable[[], bool]) -> None:
-        """Ask whether the storage of functions' stacks is safe, whenever metrics are scraped."""
+        """Add a gauge that reports whether the state storage is unsafe."""
         text = (
             "1 if the storage does not enforce conditional writes, so that only locks protect function "
             "records."
@@ -133,20 +132,20 @@ class Metrics(RequestMetrics):
         self.received.labels(metric_label(event_type), mode).inc()
 
     def count_withheld(self, event_type: str, *, has_third_party: bool) -> None:
-        """Count an event that starts nothing, although functions take its type."""
-        name = event_type[:_TYPE_CHARACTERS].encode(errors="replace").decode()
-        if len(self._withheld_types) < MAX_NAMED:
+        """Count an event that was not delivered, although other tenants subscribe to its type."""
+        name = event_type[:_MAX_TYPE_LENGTH].encode(errors="replace").decode()
+        if len(self._withheld_types) < MAX_SERIES:
             self._withheld_types.add(name)
-        known = name if name in self._withheld_types else "other"
-        self._withheld.labels(known, "other" if has_third_party else "none").inc()
+        type_label = name if name in self._withheld_types else "other"
+        self._withheld.labels(type_label, "other" if has_third_party else "none").inc()
 
     @contextlib.contextmanager
-    def answering(
+    def measure_event(
         self, event_type: str, event: tuple[str, str], function: FunctionId | None
     ) -> Iterator[None]:
-        """Measure the event with this source and id until its reply, and count its outcome.
+        """Measure the event with this source and ID until its reply, and count its outcome.
 
-        One that fails counts once, however often it is delivered.
+        A failing event is counted once, however often it is redelivered.
         """
         name, began, outcome = metric_label(event_type), time.perf_counter(), "failed"
         try:
@@ -160,8 +159,8 @@ class Metrics(RequestMetrics):
             raise
         finally:
             if outcome == "success":
-                self._failing.succeed(Kind(name, function))
-            if outcome != "failed" or self._failing.fail(event, Kind(name, function)):
+                self._failing.record_success(EventKey(name, function))
+            if outcome != "failed" or self._failing.record_failure(event, EventKey(name, function)):
                 self.events.labels(name, outcome).inc()
                 if outcome in ("success", "failed"):
                     self.event_seconds.labels(name).observe(time.perf_counter() - began)
@@ -170,21 +169,21 @@ class Metrics(RequestMetrics):
         """Count an event whose request timed out while it is still processed."""
         self.event_timeouts.labels(metric_label(event.meta.type)).inc()
 
-    def show_dependencies(self, states: Mapping[str, str]) -> None:
+    def set_dependencies(self, states: Mapping[str, str]) -> None:
         """Set the state of each dependency; dependencies that are no longer named are removed."""
         self.dependencies.clear()
         for name, state in states.items():
             self.dependencies.labels(name).set(state == "ok")
 
     def count_outcome(self, event: Event, reply: Reply) -> None:
-        """Count the result of an event; a duplicate counts only as one, an event without changes does not."""
+        """Count an event's result. A duplicate counts only as a duplicate, and a no-op not at all."""
         if event.meta.dry_run or reply.status == PARKED:
             return
         if reply.repeated:
             self.duplicates.labels(metric_label(event.meta.type)).inc()
         elif reply.status == SKIPPED:
             return
-        elif _asks_for_a_build(event):
+        elif _requests_build(event):
             self.build_requests.labels("success").inc()
         elif isinstance(event, BuildComplete) and reply.status == REFUSED:
             self._count_build(event.duration_seconds, str(reply.fields["reason"]))
@@ -196,17 +195,17 @@ class Metrics(RequestMetrics):
 
     def count_failure(self, event: Event) -> None:
         """Count an event that failed; dry runs do not count."""
-        if _asks_for_a_build(event) and not event.meta.dry_run:
+        if _requests_build(event) and not event.meta.dry_run:
             self.build_requests.labels("error").inc()
 
     def outcomes(self) -> dict[str, int]:
         """Return the number of events by outcome since this process started."""
-        counted = dict.fromkeys(OUTCOMES, 0)
+        counts = dict.fromkeys(OUTCOMES, 0)
         for family in self.events.collect():
             for sample in family.samples:
                 if sample.name.endswith("_total"):
-                    counted[sample.labels["outcome"]] += int(sample.value)
-        return counted
+                    counts[sample.labels["outcome"]] += int(sample.value)
+        return counts
 
     def _count_build(self, seconds: float | None, failure: str = "") -> None:
         status = "failed" if failure else "success"

@@ -1,4 +1,4 @@
-"""The outermost middleware: answers every error, adds headers to responses, counts and logs requests.
+"""The outermost middleware: handles every error, adds headers, and counts and logs requests.
 
 It wraps the whole ASGI application, and is the only place that catches all exceptions.
 """
@@ -23,11 +23,11 @@ from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 
 from automation.errors import PlatformError
 from automation.events.http_binding import TRACE
-from service.errors import ShuttingDown, UnexpectedError, error_response, refuse_routing
+from service.errors import ShuttingDown, UnexpectedError, error_response, raise_routing_error
 from service.health import Health
 from service.logs import current_request, fields, level_of
 from service.request_body import has_body, linger
-from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, begin
+from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, create_request_context
 
 REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 """Seconds; finest around 100 ms, the objective for a reply."""
@@ -55,10 +55,10 @@ logger = logging.getLogger(__name__)
 
 
 class RequestMetrics:
-    """Metrics of the process, its requests and errors, in a registry to which each server adds its own.
+    """Process, request and error metrics, in a registry to which each server adds its own.
 
-    A metric names its labels with the values whose series exist from the start, as `errors` do: a series that
-    appears with its first error has a rate of zero.
+    A metric lists the label values whose series exist from the start. A series that first appears with an
+    error would have a rate of zero.
     """
 
     def __init__(self, errors: Iterable[str] = ()) -> None:
@@ -72,7 +72,7 @@ class RequestMetrics:
             method=(),
             path=(),
         )
-        """Without long-lived responses, which have `untimed` in their scope."""
+        """Excludes long-lived responses, which have `untimed` in their scope."""
         self.errors = self._counter(
             "errors_total", "HTTP requests that returned an error.", error_type=errors
         )
@@ -83,7 +83,7 @@ class RequestMetrics:
         return encode(registry or self.registry), content_type
 
     async def scrape(self, request: Request, registry: CollectorRegistry | None = None) -> Response:
-        """Answer Prometheus."""
+        """Respond to a Prometheus scrape."""
         body, content_type = self.render(request.headers.get("accept", ""), registry)
         return Response(body, headers={"content-type": content_type})
 
@@ -92,18 +92,20 @@ class RequestMetrics:
         self._gauge(name, text).set_function(read)
 
     def _counter(self, name: str, text: str, **labels: Iterable[str]) -> Counter:
-        return _begun(Counter(name, text, labels, registry=self.registry), labels)
+        return _initialize_series(Counter(name, text, labels, registry=self.registry), labels)
 
     def _histogram(
         self, name: str, text: str, buckets: Sequence[float], **labels: Iterable[str]
     ) -> Histogram:
-        return _begun(Histogram(name, text, labels, buckets=buckets, registry=self.registry), labels)
+        return _initialize_series(
+            Histogram(name, text, labels, buckets=buckets, registry=self.registry), labels
+        )
 
     def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
         return Gauge(name, text, labels, registry=self.registry)
 
 
-def _begun(metric: _Metric, labels: Mapping[str, Iterable[str]]) -> _Metric:
+def _initialize_series(metric: _Metric, labels: Mapping[str, Iterable[str]]) -> _Metric:
     for values in product(*labels.values()) if labels else ():
         metric.labels(*values)
     return metric
@@ -129,27 +131,29 @@ class ErrorMiddleware:
         except ClientDisconnect:
             pass  # the client is gone
         except PlatformError as error:
-            await self._refuse(error, exchange)
+            await self._send_error(error, exchange)
         except asyncio.CancelledError:
             # The server gives cancelled requests a moment, enough to ask the sender for a retry.
             if exchange.status is None:
-                await self._refuse(ShuttingDown("the server is shutting down; resend the event"), exchange)
+                await self._send_error(
+                    ShuttingDown("the server is shutting down; resend the event"), exchange
+                )
             raise
         except Exception:
             logger.exception("unexpected error")
             unexpected = UnexpectedError("internal server error; see the server log for the cause")
-            await self._refuse(unexpected, exchange)
+            await self._send_error(unexpected, exchange)
         finally:
             self._record(exchange)
             current_request.reset(token)
 
-    async def _refuse(self, error: PlatformError, exchange: "_Exchange") -> None:
-        """Count and log an error, and answer with it unless a response has begun."""
+    async def _send_error(self, error: PlatformError, exchange: "_Exchange") -> None:
+        """Count and log an error, and send it unless a response has already started."""
         self._metrics.errors.labels(error.error_type).inc()
         exchange.context.add_error(error)
         if exchange.status is None:
-            refuse = exchange.scope.get("refuse")  # see `Endpoint`
-            response = refuse(error) if refuse else error_response(error, exchange.context)
+            render_error = exchange.scope.get("refuse")  # see `Endpoint`
+            response = render_error(error) if render_error else error_response(error, exchange.context)
             await response(exchange.scope, exchange.receive, exchange.send)
 
     def _record(self, exchange: "_Exchange") -> None:
@@ -165,19 +169,19 @@ class ErrorMiddleware:
         logger.log(level, "request completed", extra=exchange.summary(status, seconds))
 
 
-def application(
+def create_application(
     routes: Sequence[Route],
     metrics: RequestMetrics,
     health: Health,
     lifespan: Lifespan[Starlette],
-    *before: Middleware,
+    *outer_middleware: Middleware,
 ) -> Starlette:
-    """Return a program's application; `app.state.health` takes it out of service."""
+    """Return a server's application. `app.state.health` controls its draining."""
     errors = Middleware(ErrorMiddleware, metrics=metrics, paths=[route.path for route in routes])
     app = Starlette(
         routes=routes,
-        middleware=[*before, errors],
-        exception_handlers={HTTPException: refuse_routing},
+        middleware=[*outer_middleware, errors],
+        exception_handlers={HTTPException: raise_routing_error},
         lifespan=lifespan,
     )
     app.state.health = health
@@ -193,15 +197,15 @@ class _Exchange:
         self.scope = scope
         self.status: int | None = None
         pairs = Headers(scope=scope).items()
-        headers = dict(reversed(pairs))  # of a repeated header the first
+        headers = dict(reversed(pairs))  # The first value of a repeated header wins.
         # `tracestate` may have several headers. A repeated `traceparent` is invalid, and a new trace begins.
         traces: dict[str, str] = {
-            name: ", ".join(value for each, value in pairs if each == name)
+            name: ", ".join(value for header_name, value in pairs if header_name == name)
             for name in TRACE
             if name in headers
         }
-        self.context: RequestContext = begin(headers, traces)
-        self._arriving = has_body(headers)
+        self.context: RequestContext = create_request_context(headers, traces)
+        self._has_unread_body = has_body(headers)
         self._receive = receive
         self._send = send
         scope.setdefault("state", {})["context"] = self.context
@@ -209,7 +213,7 @@ class _Exchange:
     async def receive(self) -> Message:
         """Return the next part of the request."""
         message = await self._receive()
-        self._arriving = self._arriving and message.get("more_body", False)
+        self._has_unread_body = self._has_unread_body and message.get("more_body", False)
         return message
 
     async def send(self, message: Message) -> None:
@@ -226,11 +230,11 @@ class _Exchange:
             headers[CORRELATION_HEADER] = self.context.correlation_id
             if self.context.trace_id:
                 headers[TRACE_HEADER] = self.context.trace_id
-            if self._arriving:
+            if self._has_unread_body:
                 headers["connection"] = "close"
         elif not message.get("more_body", False):
             self.ended = time.perf_counter()
-            if self._arriving:
+            if self._has_unread_body:
                 await self._send({**message, "more_body": True})
                 await linger(self._receive)
                 message = {"type": message["type"], "body": b""}

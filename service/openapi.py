@@ -1,6 +1,6 @@
-"""Serves openapi.yaml, the description of the HTTP API, at /openapi.json, with the service's version.
+"""Serves openapi.yaml at /openapi.json, with the current version.
 
-Tests compare its paths with the application's routes, and the application's answers with its schemas.
+Tests compare its paths with the application's routes, and the application's responses with its schemas.
 """
 
 import functools
@@ -15,7 +15,7 @@ from service import VERSION
 
 
 @functools.cache
-def text() -> bytes:
+def document_json() -> bytes:
     """Return the document as JSON."""
     import yaml  # takes 15 ms, and the document is rarely requested
 
@@ -27,9 +27,9 @@ def text() -> bytes:
 
 
 async def serve(request: Request) -> Response:
-    """Answer with the document; it needs no token."""
-    return Response(text(), media_type="application/json")
+    """Return the document. No token is required."""
+    return Response(document_json(), media_type="application/json")
 
 
 if __name__ == "__main__":
-    sys.stdout.buffer.write(text())
+    sys.stdout.buffer.write(document_json())

@@ -1,9 +1,9 @@
-"""The parts of the service, which all its endpoints are given."""
+"""The dependencies that all endpoints of the control plane receive."""
 
 from dataclasses import dataclass
 
 from automation.app import Automation
-from service.dead_letter_client import DeadLetters
+from service.dead_letter_client import DeadLetterGateway
 from service.event_handler import CloudEventHandler
 from service.health import Health
 from service.metrics import Metrics
@@ -12,13 +12,13 @@ from service.settings import AppSettings
 
 
 @dataclass(frozen=True, kw_only=True)
-class Service:
-    """What `service.app` has put together."""
+class ServiceDependencies:
+    """The components that `service.app` assembles."""
 
     settings: AppSettings
     automation: Automation
     cloud_events: CloudEventHandler
-    letters: DeadLetters
+    letters: DeadLetterGateway
     health: Health
     metrics: Metrics
     read: ReadBody

@@ -1,8 +1,8 @@
-"""Rate limits of build requests, in total and for each third party, and of events of each source.
+"""Rate limits of build requests, in total and per tenant, and of events per source.
 
-A repeated event does not count again. Each process counts for itself, so several replicas admit several times
-as much. Sources have no limit by default: behind a Broker, a limit turns a burst into dead letters, which
-would otherwise only wait in the queue.
+A duplicate event is not counted again. Limits are per process, so several replicas admit several times as
+much. Sources have no limit by default: behind a Broker, a limit turns a burst into dead letters that would
+otherwise just wait in the queue.
 """
 
 import math
@@ -16,34 +16,34 @@ from automation.errors import Saturated
 from automation.events.field_readers import format_value
 
 MAX_KEYS: Final = 10_000
-"""Third parties, or sources, with a bucket of their own; a new one replaces the least recently used one.
+"""Maximum number of tenant or source buckets, and of remembered events.
 
-As many events are known to have been let in.
+The least recently used is evicted.
 """
 
 _ROUNDING: Final = 1e-9
 _Value = TypeVar("_Value")
 
 TOTAL: Final = "total"
-THIRD_PARTY: Final = "third_party"
+TENANT: Final = "third_party"
 SOURCE: Final = "source"
-LIMITS: Final = (TOTAL, THIRD_PARTY, SOURCE)
+LIMITS: Final = (TOTAL, TENANT, SOURCE)
 """Limits of events."""
 READ: Final = "read"
 """Limit of REST requests."""
 _BUILDS: Final = ("{:g} builds or function changes", "event")
-_WORDS: Final = {
+_MESSAGE_TERMS: Final = {
     TOTAL: _BUILDS,
-    THIRD_PARTY: _BUILDS,
+    TENANT: _BUILDS,
     SOURCE: ("{:g} events", "event"),
     READ: ("{:g} read requests", "request"),
 }
-"""Texts of an error: the limited action, and the thing to send again."""
+"""Terms for the error message: what is limited, and what to retry."""
 
 
 @dataclass(frozen=True)
 class Rate:
-    """Requests per second, and at once; a rate of 0 means no limit."""
+    """Requests per second, and the burst size. A rate of 0 means no limit."""
 
     per_second: float
     burst: int
@@ -57,17 +57,17 @@ DEFAULT_RATES: Final = {
     "SOURCE": Rate(0, 100),
     "READ": Rate(50, 100),
 }
-"""Rates where no variable sets another, by the variables' names without `_RATE` and `_BURST`."""
+"""Default rates, by variable name without `_RATE` and `_BURST`."""
 
 
 class RateLimited(Saturated):
     """A rate limit is exceeded; `retry_after` is the wait in seconds, `limit` the name of the limit."""
 
-    def __init__(self, limit: str, rate: Rate, wait_seconds: float, whose: str) -> None:
-        what, again = _WORDS[limit]
+    def __init__(self, limit: str, rate: Rate, wait_seconds: float, subject: str) -> None:
+        limited, retry_noun = _MESSAGE_TERMS[limit]
         super().__init__(
-            f"rate limit exceeded for {whose}: {what.format(rate.per_second)} per second, burst "
-            f"{rate.burst}; retry the {again} in {wait_seconds:.1f} s"
+            f"rate limit exceeded for {subject}: {limited.format(rate.per_second)} per second, burst "
+            f"{rate.burst}; retry the {retry_noun} in {wait_seconds:.1f} s"
         )
         self.limit = limit
         self.rate = rate
@@ -75,7 +75,7 @@ class RateLimited(Saturated):
 
     @property
     def headers(self) -> dict[str, str]:
-        """Headers of the response that tell of the limit."""
+        """The response headers that describe the limit."""
         return {
             "x-ratelimit-limit": str(self.rate.burst),
             "x-ratelimit-remaining": "0",
@@ -113,60 +113,60 @@ class ReadRate:
         self._bucket = Bucket()
 
     def admit(self) -> None:
-        """Count one request. Raises RateLimited, and has counted nothing then."""
+        """Count one request. Raises RateLimited without counting it."""
         if wait := self._bucket.take(self._rate, self._clock()):
             raise RateLimited(READ, self._rate, wait, "all clients")
 
 
 class RateLimits:
-    """Limits events and build requests; `clock` returns monotonic seconds. For one thread."""
+    """Limits events and build requests. `clock` returns monotonic seconds. Not thread-safe."""
 
     def __init__(
         self, total: Rate, third_party: Rate, clock: Callable[[], float], source: Rate = UNLIMITED
     ) -> None:
         self._total = total
-        self._third_party = third_party
+        self._per_tenant = third_party
         self._source = source
         self._clock = clock
-        self._everybody = Bucket()
-        self._own, self._sources = OrderedDict[str, Bucket](), OrderedDict[str, Bucket]()
+        self._total_bucket = Bucket()
+        self._tenant_buckets, self._sources = OrderedDict[str, Bucket](), OrderedDict[str, Bucket]()
         self._admitted, self._received = OrderedDict[int, None](), OrderedDict[int, None]()
-        """Events by their hashes: the names may be kilobytes each."""
+        """Events are stored as hashes, because their identifiers can be kilobytes long."""
 
-    def receive(self, source: str, event: Hashable = None) -> None:
-        """Count one event of a source; one that was counted lately costs nothing.
+    def admit_event(self, source: str, event: Hashable = None) -> None:
+        """Count one event of a source, unless it was counted recently.
 
-        Raises RateLimited, and has counted nothing then.
+        Raises RateLimited without counting it.
         """
         if not self._source.per_second or (event is not None and hash(event) in self._received):
             return
-        if wait := _used(self._sources, source, Bucket()).take(self._source, self._clock()):
+        if wait := _touch(self._sources, source, Bucket()).take(self._source, self._clock()):
             raise RateLimited(SOURCE, self._source, wait, f"source {format_value(source)}")
         if event is not None:
-            _used(self._received, hash(event), None)
+            _touch(self._received, hash(event), None)
 
-    def admit(self, third_party_id: str, event: Hashable = None) -> None:
-        """Count one build of a third party; one of an event that was counted lately costs nothing.
+    def admit_build(self, third_party_id: str, event: Hashable = None) -> None:
+        """Count one build of a tenant, unless its event was counted recently.
 
-        Raises RateLimited, and has counted nothing then.
+        Raises RateLimited without counting it.
         """
         if event is not None and hash(event) in self._admitted:
             return
-        now, own = self._clock(), _used(self._own, third_party_id, Bucket())
-        if wait := own.wait(self._third_party, now):
-            raise RateLimited(THIRD_PARTY, self._third_party, wait, f"tenant {third_party_id}")
-        if wait := self._everybody.wait(self._total, now):
+        now, bucket = self._clock(), _touch(self._tenant_buckets, third_party_id, Bucket())
+        if wait := bucket.wait(self._per_tenant, now):
+            raise RateLimited(TENANT, self._per_tenant, wait, f"tenant {third_party_id}")
+        if wait := self._total_bucket.wait(self._total, now):
             raise RateLimited(TOTAL, self._total, wait, "all tenants")
-        own.level += 1
-        self._everybody.level += 1
+        bucket.level += 1
+        self._total_bucket.level += 1
         if event is not None:
-            _used(self._admitted, hash(event), None)
+            _touch(self._admitted, hash(event), None)
 
 
-def _used(latest: OrderedDict[Any, _Value], key: Hashable, new: _Value) -> _Value:
-    """Return the value of a key, `new` if it has none; only the latest MAX_KEYS keys are kept."""
-    value = latest.setdefault(key, new)
-    latest.move_to_end(key)
-    if len(latest) > MAX_KEYS:
-        latest.popitem(last=False)
+def _touch(cache: OrderedDict[Any, _Value], key: Hashable, default: _Value) -> _Value:
+    """Return a key's value in an LRU cache of MAX_KEYS entries, inserting `default` if missing."""
+    value = cache.setdefault(key, default)
+    cache.move_to_end(key)
+    if len(cache) > MAX_KEYS:
+        cache.popitem(last=False)
     return value

@@ -1,7 +1,7 @@
-"""The doors by which events come: those of senders, the Broker's for functions, and that of functions' calls.
+"""The endpoints that receive events: from clients, from the Broker, and from other functions.
 
-Most of the Broker's events are for nobody here: functions' answers, and the platform's own. They are answered
-by their type alone, without a line in the log.
+Most of the Broker's events have no subscriber, such as function responses and the platform's own events. They
+are acknowledged by their type alone, without a log line.
 """
 
 import asyncio
@@ -31,32 +31,32 @@ from automation.events.types import NEWER
 from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, START_EVENTS_PATH
 from components.manifests.function import start_source
 from service import strict_json
-from service.authorization import CALL, Gate
-from service.cloudevents import AS_STRUCTURED
+from service.authorization import INVOKE_PERMISSION, EventAuthenticator
+from service.cloudevents import STRUCTURED_HEADERS
 from service.doors import Port
 from service.errors import AccessDenied, MethodNotAllowed
 from service.logs import fields
-from service.parts import Service
+from service.parts import ServiceDependencies
 from service.rejected_events import RejectedEvents
 from service.request_body import linger
 from service.routing import Endpoint, Ports
 
-_RESPONSE: Final = f"{NEWER}response."
-"""Beginning of the types of functions' answers, which are only counted."""
+_RESPONSE_TYPE_PREFIX: Final = f"{NEWER}response."
+"""Prefix of the types of function responses, which are only counted."""
 MAX_BYTES: Final = 10 * 2**20
-"""Longest event, as of functions: longer ones could start none."""
+"""Maximum event size. It equals that of functions, so no larger event could be delivered."""
 
 HOLDS_EVENTS_HEADER: Final = f"ce-{HOLDS_EVENTS}".encode()
-_EMPTY: Final = ((b"content-length", b"0"),)
-_LOGGED: Final = 1000
+_EMPTY_BODY_HEADERS: Final = ((b"content-length", b"0"),)
+_MAX_LOGGED_KINDS: Final = 1000
 logger = logging.getLogger(__name__)
 
 
-class PassingEvents:
-    """Answers events for nobody before anything else looks at them; a middleware.
+class UnsubscribedEventMiddleware:
+    """Acknowledges events without subscribers before any other processing.
 
-    There is one for each answer of a function, and another one for each event that starts a function. This
-    takes a third of the time of a request that is logged and counted.
+    There is one such event for each function response, and one for each event that invokes a function. This
+    path takes a third of the time of a request that is logged and counted.
     """
 
     def __init__(self, app: ASGIApp, *, automation: Automation, ports: Ports) -> None:
@@ -66,17 +66,17 @@ class PassingEvents:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one request, or pass it on."""
-        is_brokers = scope.get("path") == FOREIGN_EVENTS_PATH and Port.BROKER in self._ports.of(scope)
-        if not is_brokers or not self._is_for_nobody(scope):
+        is_from_broker = scope.get("path") == FOREIGN_EVENTS_PATH and Port.BROKER in self._ports.roles(scope)
+        if not is_from_broker or not self._has_no_subscribers(scope):
             await self._app(scope, receive, send)
             return
         is_read = await linger(receive)
-        headers = _EMPTY if is_read else (*_EMPTY, (b"connection", b"close"))
+        headers = _EMPTY_BODY_HEADERS if is_read else (*_EMPTY_BODY_HEADERS, (b"connection", b"close"))
         await send({"type": "http.response.start", "status": 202, "headers": headers})
         await send({"type": "http.response.body", "body": b""})
 
-    def _is_for_nobody(self, scope: Scope) -> bool:
-        """Return whether an event in binary mode, by its headers, is for nobody."""
+    def _has_no_subscribers(self, scope: Scope) -> bool:
+        """Return whether a binary-mode event has no subscribers, judging by its headers."""
         headers = dict(scope["headers"])
         event_type = headers.get(b"ce-type", b"").decode("latin-1")
         if scope["method"] != "POST" or not event_type or HOLDS_EVENTS_HEADER in headers:
@@ -88,143 +88,156 @@ class PassingEvents:
             return False
 
 
-class Receivers:
-    """Takes events that a gate admits. An empty answer to the Broker, or to the consumer, is no event."""
+class EventEndpoints:
+    """Receives authenticated events. Responses to the Broker are empty, so they are not events."""
 
-    def __init__(self, service: Service, gate: Gate, rejected: RejectedEvents) -> None:
+    def __init__(
+        self, service: ServiceDependencies, authenticator: EventAuthenticator, rejected: RejectedEvents
+    ) -> None:
         self._service = service
-        self._gate = gate
+        self._authenticator = authenticator
         self._rejected = rejected
         self._withheld: set[tuple[str, str]] = set()
-        """Sources and types of events that would start functions of others, as far as they were logged."""
+        """The sources and types of withheld events that have already been logged."""
 
     def endpoints(self) -> list[Endpoint]:
         """Return the endpoints."""
-        asked = EVENT_PATHS if self._service.settings.webhook_origins else ()
+        handshake_paths = EVENT_PATHS if self._service.settings.webhook_origins else ()
         return [
-            *(Endpoint("POST", path, self._event) for path in EVENT_PATHS),
-            *(Endpoint("OPTIONS", path, self._handshake) for path in asked),
-            Endpoint("POST", FOREIGN_EVENTS_PATH, self._foreign_event),
-            Endpoint("POST", START_EVENTS_PATH, self._start_event),
-            Endpoint("POST", "/functions/{third_party_id}/{parser_id}", self._call),
+            *(Endpoint("POST", path, self._receive_event) for path in EVENT_PATHS),
+            *(Endpoint("OPTIONS", path, self._handshake) for path in handshake_paths),
+            Endpoint("POST", FOREIGN_EVENTS_PATH, self._receive_custom_event),
+            Endpoint("POST", START_EVENTS_PATH, self._receive_start_event),
+            Endpoint("POST", "/functions/{third_party_id}/{parser_id}", self._invoke_function),
         ]
 
-    async def _event(self, request: Request) -> Response:
+    async def _receive_event(self, request: Request) -> Response:
         body = await self._service.read(request)
         if len(body) > long_messages.SHORT_BYTES:
             # In a thread, the digest for a signature does not block other requests.
-            await asyncio.to_thread(self._gate.admit, request, body)
+            await asyncio.to_thread(self._authenticator.admit, request, body)
         else:
-            self._gate.admit(request, body)
-        async with self._rejected.kept(request, body):
-            answer = await self._service.cloud_events.handle(
+            self._authenticator.admit(request, body)
+        async with self._rejected.dead_letter_on_error(request, body):
+            response = await self._service.cloud_events.handle(
                 request.headers.items(), body, request.state.context
             )
         # While draining, clients have to open new connections, which go to other replicas.
-        closing = {"connection": "close"} if self._service.health.draining else {}
-        return Response(answer.body, answer.status, headers={**answer.headers, **closing})
+        close_header = {"connection": "close"} if self._service.health.draining else {}
+        return Response(response.body, response.status, headers={**response.headers, **close_header})
 
     async def _handshake(self, request: Request) -> Response:
-        """Accept the webhook handshake of known origins (`cloudevents/http-webhook.md`, 4); others get 405.
+        """Accept the webhook handshake of known origins (`cloudevents/http-webhook.md`, 4).
 
-        It grants no rights: tokens and signatures are still checked for each event.
+        Others get 405. The handshake grants no permissions: tokens and signatures are still checked for each
+        event.
         """
         settings, origin = self._service.settings, request.headers.get("webhook-request-origin", "")
         if not origin or {origin.lower(), "*"}.isdisjoint(map(str.lower, settings.webhook_origins)):
             raise MethodNotAllowed("POST")
         rate = settings.source_rate.per_second
-        a_minute = str(max(1, int(rate * 60))) if rate else "*"
+        per_minute = str(max(1, int(rate * 60))) if rate else "*"
         return Response(
-            headers={"allow": "POST", "webhook-allowed-origin": origin, "webhook-allowed-rate": a_minute}
+            headers={"allow": "POST", "webhook-allowed-origin": origin, "webhook-allowed-rate": per_minute}
         )
 
-    async def _foreign_event(self, request: Request) -> Response:
-        """Answer 202 once the Broker has what follows from an event, whoever it is for."""
-        foreign, context = self._service.automation.foreign_events, request.state.context
-        body, letter = await self._letter(request)
-        said = letter.attributes
-        if not foreign.may_have_subscribers(said["type"], holds_events=HOLDS_EVENTS in said):
+    async def _receive_custom_event(self, request: Request) -> Response:
+        """Return 202 once the Broker has accepted the events that result from a custom event."""
+        custom_events, context = self._service.automation.foreign_events, request.state.context
+        body, message = await self._read_message(request)
+        attributes = message.attributes
+        if not custom_events.may_have_subscribers(
+            attributes["type"], holds_events=HOLDS_EVENTS in attributes
+        ):
             request.scope["minor"] = True
             return Response(status_code=202)
-        context.describe_unread(said)
+        context.describe_unread(attributes)
         async with (
-            contextlib.nullcontext() if _is_carried_out(said["type"]) else self._rejected.kept(request, body)
+            contextlib.nullcontext()
+            if _is_platform_command(attributes["type"])
+            else self._rejected.dead_letter_on_error(request, body)
         ):
-            functions = await foreign.route(letter, TraceContext(**context.ids))
+            functions = await custom_events.route(message, TraceContext(**context.ids))
             context.log.update(starts=", ".join(map(str, functions)) or None)
-            if not functions and (others := foreign.subscribers_in_other_tenants(said)):
-                self._withhold(said, others)
+            if not functions and (
+                other_tenants_functions := custom_events.subscribers_in_other_tenants(attributes)
+            ):
+                self._report_withheld(attributes, other_tenants_functions)
         return Response(status_code=202)
 
-    async def _start_event(self, request: Request) -> Response:
-        """Answer 202 once a durable function's run has begun, for an event that names the function."""
-        body, letter = await self._letter(request)
-        said, context = letter.attributes, request.state.context
-        context.describe_unread(said)
-        async with self._rejected.kept(request, body):
-            meta = EventMeta(id=said["id"], source=said["source"], type=said["type"], **context.ids)
-            call = await long_messages.run(len(body), to_invocation, letter, meta)
-            context.log.update(starts=str(call.function))
-            await self._service.automation.start_durable_run(call)
+    async def _receive_start_event(self, request: Request) -> Response:
+        """Return 202 once a durable run has started for an event that names its function."""
+        body, message = await self._read_message(request)
+        attributes, context = message.attributes, request.state.context
+        context.describe_unread(attributes)
+        async with self._rejected.dead_letter_on_error(request, body):
+            meta = EventMeta(
+                id=attributes["id"], source=attributes["source"], type=attributes["type"], **context.ids
+            )
+            invocation = await long_messages.run(len(body), to_invocation, message, meta)
+            context.log.update(starts=str(invocation.function))
+            await self._service.automation.start_durable_run(invocation)
         return Response(status_code=202)
 
-    async def _letter(self, request: Request) -> tuple[bytes, DeadLetter]:
+    async def _read_message(self, request: Request) -> tuple[bytes, DeadLetter]:
         body = await self._service.read(request, limit_bytes=MAX_BYTES)
-        self._gate.admit(request, body, CALL)
+        self._authenticator.admit(request, body, INVOKE_PERMISSION)
         # In binary mode only headers are read, however long the body is.
         length = len(body) if "ce-type" not in request.headers else 0
         return body, await long_messages.run(length, parse_dead_letter, request.headers.items(), body)
 
-    def _withhold(self, said: Mapping[str, str], others: Sequence[FunctionId]) -> None:
-        """Tell the operator of an event whose sender may have forgotten the third party."""
-        self._service.metrics.count_withheld(said["type"], has_third_party=bool(tenant_of(said)))
-        kind = said["source"], said["type"]
-        if kind in self._withheld or len(self._withheld) >= _LOGGED:
+    def _report_withheld(self, attributes: Mapping[str, str], subscribers: Sequence[FunctionId]) -> None:
+        """Count and log an event whose sender may have omitted the tenant."""
+        self._service.metrics.count_withheld(attributes["type"], has_third_party=bool(tenant_of(attributes)))
+        kind = attributes["source"], attributes["type"]
+        if kind in self._withheld or len(self._withheld) >= _MAX_LOGGED_KINDS:
             return
         self._withheld.add(kind)
-        extra = fields(source=said["source"][:128], event_type=said["type"][:128])
-        extra |= fields(third_party=tenant_of(said) or "none", function=str(others[0]))
+        extra = fields(source=attributes["source"][:128], event_type=attributes["type"][:128])
+        extra |= fields(third_party=tenant_of(attributes) or "none", function=str(subscribers[0]))
         logger.warning("event not delivered: its subscribers belong to another tenant", extra=extra)
 
-    async def _call(self, request: Request) -> Response:
-        """Call a function for another of the same third party: they cannot reach each other's pods.
+    async def _invoke_function(self, request: Request) -> Response:
+        """Invoke a function on behalf of another function of the same tenant.
 
-        Who calls is known by the address of the pod: the network keeps others from taking it.
+        Functions cannot reach each other's pods. The caller is identified by its pod's IP address, which the
+        network prevents from being spoofed.
         """
-        third_party, parser = (request.path_params[name] for name in ("third_party_id", "parser_id"))
-        address = _address(request)
-        if not await self._service.automation.may_invoke(address, third_party):
+        tenant, function = (request.path_params[name] for name in ("third_party_id", "parser_id"))
+        address = _client_address(request)
+        if not await self._service.automation.may_invoke(address, tenant):
             raise AccessDenied(
-                f"{address} is not a function of tenant {third_party} with `connections: [functions]`; a "
+                f"{address} is not a function of tenant {tenant} with `connections: [functions]`; a "
                 "function needs this connection and can invoke only functions of its own tenant"
             )
-        # Browsers send other types for any page, and the local platform cannot tell these from functions.
+        # Any web page can make a browser send other types, and the local platform cannot distinguish that
+        # from a function.
         if media_type(request.headers.get("content-type", "")) != "application/json":
             raise InvalidEvent("the content type is not JSON; send `content-type: application/json`")
         body = await self._service.read(request)
-        event = await long_messages.run(len(body), _call_event, third_party, parser, body)
+        event = await long_messages.run(len(body), _build_invocation_event, tenant, function, body)
         request.state.context.is_nested = True
-        answer = await self._service.cloud_events.handle(AS_STRUCTURED, event, request.state.context)
-        return Response(answer.body, answer.status, headers=answer.headers)
+        response = await self._service.cloud_events.handle(STRUCTURED_HEADERS, event, request.state.context)
+        return Response(response.body, response.status, headers=response.headers)
 
 
-def _is_carried_out(event_type: str) -> bool:
-    """Return whether the service itself acts on a type. The Broker brings these events to `/`, too.
+def _is_platform_command(event_type: str) -> bool:
+    """Return whether the control plane itself processes a type, which the Broker also sends to `/`.
 
-    A dead letter from here would be a second one, and its replay could deploy what `/` has refused.
+    A dead letter from this endpoint would be a duplicate, and its replay could deploy what `/` rejected.
     """
-    return event_type in ACCEPTED_TYPES and not event_type.startswith(_RESPONSE)
+    return event_type in ACCEPTED_TYPES and not event_type.startswith(_RESPONSE_TYPE_PREFIX)
 
 
-def _address(request: Request) -> str:
-    """Return the caller's address as its pod has it, also where the service listens for IPv6."""
+def _client_address(request: Request) -> str:
+    """Return the caller's pod IP address, converting an IPv4-mapped IPv6 address."""
     host = request.client.host if request.client else "0.0.0.0"  # noqa: S104 - that of nobody
-    found = ipaddress.ip_address(host)
-    return str(getattr(found, "ipv4_mapped", None) or found)
+    address = ipaddress.ip_address(host)
+    return str(getattr(address, "ipv4_mapped", None) or address)
 
 
-def _call_event(third_party: str, parser: str, body: bytes) -> bytes:
-    """Return the event of a call. Its data hold the body, which so cannot name another function."""
+def _build_invocation_event(tenant: str, function: str, body: bytes) -> bytes:
+    """Return an invocation event. The body is nested in it, so it cannot name another function."""
     try:
         payload = strict_json.loads(body) if body else None
     except strict_json.InvalidJson as error:
@@ -232,9 +245,9 @@ def _call_event(third_party: str, parser: str, body: bytes) -> bytes:
     event = {
         "specversion": "1.0",
         "id": str(uuid4()),
-        "source": start_source(third_party),
+        "source": start_source(tenant),
         "type": f"{NEWER}invoke.sync",
-        "subject": f"{third_party}/{parser}",
+        "subject": f"{tenant}/{function}",
         "data": {"payload": payload},
     }
     return json.dumps(event).encode()

@@ -1,11 +1,11 @@
-"""Sends rejected events of the Broker to the dead letter sink.
+"""Sends rejected events from the Broker to the dead-letter sink.
 
-eventing-rabbitmq's dispatcher acknowledges an event that is answered with a status not worth a retry, and
-makes no dead letter of it. So the service posts the event to the dead letter sink before it answers. If the
-sink fails, the answer is 503: the dispatcher delivers the event again, and finally dead-letters it.
+eventing-rabbitmq's dispatcher acknowledges an event with a non-retryable status, and does not dead-letter it.
+The control plane therefore posts the event to the sink before it responds. If the sink fails, the response is
+503, so the dispatcher redelivers the event and finally dead-letters it.
 
-Events without a required signature, too long ones and invalid CloudEvents are not kept: anyone could fill the
-queue with them.
+Events that lack a required signature, are too large or are invalid CloudEvents are not stored, because anyone
+could fill the queue with them.
 """
 
 import asyncio
@@ -23,57 +23,57 @@ from automation.adapters.http import HttpDeadLetterSink
 from automation.dead_letters.letters import add_failure_attributes, failure_attributes, is_retryable_status
 from automation.errors import InvalidEvent, PlatformError
 from automation.outbox.outbox import EventRejected
-from service.doors import BROKER
+from service.doors import BROKER_ONLY
 from service.logs import fields
 
 _DESTINATION: Final = "http://knative-lambda-builder/"
 """`knativeerrordest` of these dead letters: this Service, whatever address the Trigger uses."""
-_AT_ONCE: Final = 4
-"""Events posted at one time: few, so that a flood of rejected events cannot use up the process's threads."""
+_MAX_CONCURRENT: Final = 4
+"""Kept small, so that a flood of rejected events cannot exhaust the process's threads."""
 
 logger = logging.getLogger(__name__)
 
 
 class RejectedEvents:
-    """Posts rejected events to the dead letter sink; without its URL none are kept."""
+    """Posts rejected events to the dead-letter sink, if its URL is configured."""
 
     def __init__(self, sink_url: str) -> None:
-        self._sink = HttpDeadLetterSink(sink_url, connections=_AT_ONCE) if sink_url else None
-        self._threads = ThreadPoolExecutor(_AT_ONCE, thread_name_prefix="refused")
+        self._sink = HttpDeadLetterSink(sink_url, connections=_MAX_CONCURRENT) if sink_url else None
+        self._threads = ThreadPoolExecutor(_MAX_CONCURRENT, thread_name_prefix="refused")
 
     @contextlib.asynccontextmanager
-    async def kept(self, request: Request, body: bytes) -> AsyncIterator[None]:
-        """Keep the event of a request if the block refuses it."""
+    async def dead_letter_on_error(self, request: Request, body: bytes) -> AsyncIterator[None]:
+        """Dead-letter the request's event if the block rejects it."""
         try:
             yield
         except PlatformError as error:
-            await self._keep(request, body, error)
+            await self._dead_letter(request, body, error)
             raise
 
-    async def _keep(self, request: Request, body: bytes, error: PlatformError) -> None:
-        """Post an event, if it is to be kept. Raises DependencyUnavailable.
+    async def _dead_letter(self, request: Request, body: bytes, error: PlatformError) -> None:
+        """Post an event to the sink if it qualifies. Raises DependencyUnavailable.
 
-        Only the Broker's are. Other senders see the error themselves, and a replay would carry out what they
-        have no right to send. So nothing is kept from another door, with a token, or that is no event.
+        Only valid events from the Broker qualify, not those from other routes or with a token. Other senders
+        see the error themselves, and a replay could process what they have no permission to send.
         """
-        is_brokers = request.scope["door"].wants == BROKER and not request.state.context.reads
-        if not (self._sink and is_brokers) or is_retryable_status(error.status):
+        is_from_broker = request.scope["door"].wants == BROKER_ONLY and not request.state.context.reads
+        if not (self._sink and is_from_broker) or is_retryable_status(error.status):
             return
-        answer = {"error_type": error.error_type, "error": "; ".join((error.message, *error.details))}
+        error_fields = {"error_type": error.error_type, "error": "; ".join((error.message, *error.details))}
         try:
-            told = failure_attributes(
-                error.status, _DESTINATION, json.dumps(answer, ensure_ascii=False).encode()
+            error_attributes = failure_attributes(
+                error.status, _DESTINATION, json.dumps(error_fields, ensure_ascii=False).encode()
             )
-            letter = await long_messages.run(
-                len(body), add_failure_attributes, dict(request.headers.items()), body, told
+            dead_letter = await long_messages.run(
+                len(body), add_failure_attributes, dict(request.headers.items()), body, error_attributes
             )
         except InvalidEvent:
             return
         try:
-            await asyncio.get_running_loop().run_in_executor(self._threads, self._sink.store, *letter)
-        except EventRejected as refusal:
+            await asyncio.get_running_loop().run_in_executor(self._threads, self._sink.store, *dead_letter)
+        except EventRejected as sink_error:
             logger.error(
-                "failed to store a rejected event", extra=fields(error=f"the sink returned {refusal}")
+                "failed to store a rejected event", extra=fields(error=f"the sink returned {sink_error}")
             )
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Reads request bodies: how long they may be, how long they may take, and the memory for all of them."""
+"""Reads request bodies, with limits on their size, duration and total memory."""
 
 import asyncio
 import contextlib
@@ -17,44 +17,44 @@ from service.errors import BodyTimeout, PayloadTooLarge, UnknownEncoding
 from service.strict_json import InvalidJson, loads
 
 DEFAULT_MAX_BODY_BYTES: Final = 2 * 1024 * 1024 + 64 * 1024
-"""Longest body, if MAX_BODY_BYTES sets no other: 2 MiB of data, and 64 KiB for the attributes of an event."""
+"""Default of MAX_BODY_BYTES: 2 MiB of data, and 64 KiB for an event's attributes."""
 
 ReadBody = Callable[..., Awaitable[bytes]]
 """Reads a request's body within the usual limits, or within `limit_bytes`."""
 
-MAX_ARRIVING_BYTES: Final = 64 * 2**20
+MAX_IN_FLIGHT_BYTES: Final = 64 * 2**20
 """Limit for all request bodies that a port is reading at one time; they are read before authentication."""
 
 LINGER_SECONDS: Final = 30.0
 LINGER_IDLE_SECONDS: Final = 2.0
-"""How long a body that nobody needs is read and discarded: in total, and without new data."""
+"""How long an unneeded body is read and discarded: in total, and while it is idle."""
 
 SMALL_BODY_BYTES: Final = 64 * 1024
-"""Bodies up to this size never count as too many: the server buffers as much of every connection."""
+"""Bodies up to this size are never rejected for memory. The server buffers as much per connection anyway."""
 
 _GZIP: Final = ("gzip", "x-gzip")
-_GZIP_FORMAT: Final = 31
-"""What zlib calls it."""
+_GZIP_WBITS: Final = 31
+"""The `wbits` value that selects the gzip format in zlib."""
 
 _OBJECT_BYTES: Final = 64 * 1024
 _OBJECT_SECONDS: Final = 10.0
-"""How long a small JSON object may be, and how long it may take."""
+"""Size limit and timeout of a small JSON object."""
 
 
-class Arriving:
-    """Limits the memory of all request bodies that are being read at one time, for each port.
+class InFlightBodies:
+    """Limits the memory of the request bodies that are being read, per port.
 
-    So strangers at one port keep out none of the Broker's events at another.
+    Anonymous clients on one port therefore cannot block the Broker's events on another.
     """
 
-    def __init__(self, most_bytes: float) -> None:
-        self._most_bytes = most_bytes
+    def __init__(self, max_bytes: float) -> None:
+        self._max_bytes = max_bytes
         self._bytes: Counter[int | None] = Counter()
 
     def add(self, chunk: int, body: int, port: int | None) -> None:
         """Count a chunk of a body that is now `body` bytes long. Raises Saturated, never for small bodies."""
         self._bytes[port] += chunk
-        if self._bytes[port] > self._most_bytes and body > SMALL_BODY_BYTES:
+        if self._bytes[port] > self._max_bytes and body > SMALL_BODY_BYTES:
             raise Saturated("too many large request bodies are being received; retry later")
 
     def remove(self, body: int, port: int | None) -> None:
@@ -63,57 +63,57 @@ class Arriving:
 
 
 async def read_body(
-    request: Request, *, limit_bytes: int, timeout_seconds: float, arriving: Arriving | None = None
+    request: Request, *, limit_bytes: int, timeout_seconds: float, arriving: InFlightBodies | None = None
 ) -> bytes:
-    """Return the body, unpacked. A Content-Length above the limit refuses it at once; others prove nothing.
+    """Return the decompressed body. A Content-Length above the limit is rejected immediately.
 
     Raises UnknownEncoding, InvalidEvent, PayloadTooLarge, BodyTimeout, Saturated, or Starlette's
-    ClientDisconnect when the client is gone.
+    ClientDisconnect.
     """
     encoding = ",".join(request.headers.getlist("content-encoding")).lower()
     if encoding not in ("", "identity", *_GZIP):
         raise UnknownEncoding(
             f"content-encoding {encoding[:40]!a} is not supported; send the body uncompressed or with gzip"
         )
-    announced = request.headers.get("content-length", "")
-    if announced.isdecimal() and (len(announced) > 18 or int(announced) > limit_bytes):
+    content_length = request.headers.get("content-length", "")
+    if content_length.isdecimal() and (len(content_length) > 18 or int(content_length) > limit_bytes):
         raise _too_large(limit_bytes)
     try:
         async with asyncio.timeout(timeout_seconds):
-            body = await _counted(request, limit_bytes, arriving or Arriving(math.inf))
+            body = await _read_limited(request, limit_bytes, arriving or InFlightBodies(math.inf))
     except TimeoutError:
         raise BodyTimeout(
             f"the body did not arrive within {timeout_seconds:g} seconds; retry the request"
         ) from None
-    return await asyncio.to_thread(_unpacked, body, limit_bytes) if encoding in _GZIP else body
+    return await asyncio.to_thread(_decompress, body, limit_bytes) if encoding in _GZIP else body
 
 
-def _unpacked(body: bytes, limit_bytes: int) -> bytes:
-    """Return what gzip has packed, in which a short body may hold gigabytes."""
-    unpacker = zlib.decompressobj(_GZIP_FORMAT)
+def _decompress(body: bytes, limit_bytes: int) -> bytes:
+    """Decompress a gzip body up to the limit. A small body can expand to gigabytes."""
+    decompressor = zlib.decompressobj(_GZIP_WBITS)
     try:
-        data = unpacker.decompress(body, limit_bytes + 1)
+        data = decompressor.decompress(body, limit_bytes + 1)
     except zlib.error:
         raise InvalidEvent("content-encoding is gzip, but the body is not valid gzip") from None
     if len(data) > limit_bytes:
         raise _too_large(limit_bytes)
-    if not unpacker.eof:
+    if not decompressor.eof:
         raise InvalidEvent("content-encoding is gzip, but the body is truncated")
     return data
 
 
-async def _counted(request: Request, limit_bytes: int, arriving: Arriving) -> bytes:
+async def _read_limited(request: Request, limit_bytes: int, in_flight: InFlightBodies) -> bytes:
     body = bytearray()
-    _, port = request.scope.get("server") or ("", None)  # no server has to name itself
+    _, port = request.scope.get("server") or ("", None)  # `server` is optional in ASGI.
     try:
         async for chunk in request.stream():
             body += chunk
-            arriving.add(len(chunk), len(body), port)
+            in_flight.add(len(chunk), len(body), port)
             if len(body) > limit_bytes:
                 raise _too_large(limit_bytes)
         return bytes(body)
     finally:
-        arriving.remove(len(body), port)
+        in_flight.remove(len(body), port)
 
 
 def has_body(headers: Mapping[str, str]) -> bool:
@@ -129,10 +129,10 @@ async def linger(receive: Receive) -> bool:
     """
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(LINGER_SECONDS):
-            more = True
-            while more:
+            has_more = True
+            while has_more:
                 async with asyncio.timeout(LINGER_IDLE_SECONDS):
-                    more = (await receive()).get("more_body", False)
+                    has_more = (await receive()).get("more_body", False)
             return True
     return False
 
@@ -157,7 +157,7 @@ async def read_object(request: Request, example: str, limit_bytes: int = _OBJECT
 
 
 class ByteBudget:
-    """A number of bytes that requests share; for one event loop."""
+    """A pool of bytes that requests share. Not thread-safe."""
 
     def __init__(self, size_bytes: int) -> None:
         self._size_bytes = size_bytes
@@ -166,27 +166,27 @@ class ByteBudget:
         self._freed = asyncio.Event()
 
     @asynccontextmanager
-    async def of(self, wanted_bytes: int) -> AsyncIterator[None]:
-        """Wait until so many bytes are free, at most the whole budget, and reserve them.
+    async def reserve(self, size_bytes: int) -> AsyncIterator[None]:
+        """Wait until `size_bytes` are free, at most the whole budget, and reserve them.
 
-        Requests are served in order, so that small ones cannot keep a large one waiting.
+        Requests are served in order, so that small ones cannot starve a large one.
         """
-        taken = min(wanted_bytes, self._size_bytes)
+        reserved = min(size_bytes, self._size_bytes)
         async with self._queue:
-            while self._free_bytes < taken:
+            while self._free_bytes < reserved:
                 self._freed.clear()
                 await self._freed.wait()
-            self._free_bytes -= taken
+            self._free_bytes -= reserved
         try:
             yield
         finally:
-            self._free_bytes += taken
+            self._free_bytes += reserved
             self._freed.set()
 
     @asynccontextmanager
     async def body(self, request: Request, limit_bytes: int, timeout_seconds: float) -> AsyncIterator[bytes]:
-        """Provide a request's body, which waits unread until there is room for it. Raises as `read_body`."""
+        """Reserve memory for a request's body, then read and yield it. Raises as `read_body`."""
         length = request.headers.get("content-length", "")
         is_announced = length.isdecimal() and len(length) < 19
-        async with self.of(min(int(length), limit_bytes) if is_announced else limit_bytes):
+        async with self.reserve(min(int(length), limit_bytes) if is_announced else limit_bytes):
             yield await read_body(request, limit_bytes=limit_bytes, timeout_seconds=timeout_seconds)

@@ -45,7 +45,7 @@ class RequestContext:
     tracestate: str
     """Vendor-specific trace data; empty: none."""
     generated: bool
-    """Whether the service made up the correlation id; then one from the event replaces it."""
+    """Whether the correlation ID was generated. If so, the event's own replaces it."""
     log: dict[str, Any] = field(default_factory=dict)
     """Fields of the request's log line."""
     began_ns: int = field(default_factory=time.time_ns)
@@ -59,7 +59,7 @@ class RequestContext:
     sender: Sender | None = None
     """Holder of the request's token; None: it has none."""
     reads: bool = False
-    """Whether the request has a token: with any of them one may read what the platform knows."""
+    """Whether the request has a token. Any token allows reading the platform's details."""
     message_id: str = ""
     """`webhook-id` of a signed message."""
 
@@ -80,9 +80,9 @@ class RequestContext:
 
     def use_attributes(self, attributes: Mapping[str, Any]) -> None:
         """Use correlation id and trace of an event's attributes, if the headers had none."""
-        found = correlation_id(attributes.get("correlationid")) if self.generated else None
-        if found:
-            self.correlation_id, self.generated = found, False
+        event_correlation_id = correlation_id(attributes.get("correlationid")) if self.generated else None
+        if event_correlation_id:
+            self.correlation_id, self.generated = event_correlation_id, False
         if not self.traceparent:
             self.traceparent, self.tracestate = _trace(attributes)
 
@@ -102,7 +102,7 @@ class RequestContext:
             self.log.update(third_party_id=event.function.third_party_id, parser_id=event.function.parser_id)
 
     def add_error(self, error: PlatformError) -> None:
-        """Add an error to the log line; of a sender's only the type, as its text may repeat event data."""
+        """Add an error to the log line. Only a client error's type is logged, as its text may quote data."""
         self.log.update(error_type=error.error_type)
         if error.fault is not Fault.SENDER:
             self.log.update(error=error.message, details="; ".join(error.details) or None)
@@ -117,20 +117,22 @@ def _trace(attributes: Mapping[str, Any]) -> tuple[str | None, str]:
     return parent, state if isinstance(state, str) and _TRACESTATE.fullmatch(state) else ""
 
 
-def begin(headers: Mapping[str, str], traces: Mapping[str, str] | None = None) -> RequestContext:
-    """Return the context of a request with these headers, in lower case.
+def create_request_context(
+    headers: Mapping[str, str], traces: Mapping[str, str] | None = None
+) -> RequestContext:
+    """Return the context of a request with these lowercase headers.
 
-    `traces` holds the headers of TRACE, joined if they were sent several times.
+    `traces` contains the TRACE headers, joined if they were repeated.
     """
-    named = header_text(headers.get("ce-correlationid", ""))
-    found = correlation_id(headers.get(CORRELATION_HEADER), named)
+    attribute = header_text(headers.get("ce-correlationid", ""))
+    provided = correlation_id(headers.get(CORRELATION_HEADER), attribute)
     parent, state = _trace(headers if traces is None else traces)
     if not parent and "ce-traceparent" in headers:
-        own = {name: header_text(headers.get(f"ce-{name}", "")) for name in TRACE}
-        parent, state = _trace({name: unquote(text) for name, text in own.items()})
+        attributes = {name: header_text(headers.get(f"ce-{name}", "")) for name in TRACE}
+        parent, state = _trace({name: unquote(text) for name, text in attributes.items()})
     return RequestContext(
-        correlation_id=found or str(uuid.uuid4()),
+        correlation_id=provided or str(uuid.uuid4()),
         traceparent=parent,
         tracestate=state,
-        generated=found is None,
+        generated=provided is None,
     )

@@ -1,4 +1,4 @@
-"""Makes routes of endpoints, with the checks that the list of doors names for them."""
+"""Builds Starlette routes from endpoints, and enforces their route policies."""
 
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
@@ -13,141 +13,152 @@ from starlette.types import Scope
 
 from automation.durable.run_state import redact_keys
 from automation.errors import PlatformError
-from service.doors import NOTHING, Door, Port
+from service.doors import ANONYMOUS, Port, RoutePolicy
 from service.errors import AccessDenied, NotFound
 from service.tokens import OPERATE, Holder
 
 Handle = Callable[[Request], Awaitable[Response]]
-StillAdmitted = Callable[[], Awaitable[object]]
-"""Checks once more whether a request is admitted. Raises PlatformError."""
-Admit = Callable[[Request, Door], Awaitable[StillAdmitted | None]]
-"""Checks what a door wants, as far as headers tell it; returns what checks it again. Raises PlatformError."""
+Recheck = Callable[[], Awaitable[object]]
+"""Checks a request's authorization again. Raises PlatformError."""
+Admit = Callable[[Request, RoutePolicy], Awaitable[Recheck | None]]
+"""Checks a route's requirement by the headers, and returns a recheck. Raises PlatformError."""
 _Content = TypeVar("_Content")
 
-LONG_SECONDS: Final = 1.0
-"""An answer that took longer is given only to who may still read: a token may be removed meanwhile."""
+RECHECK_AFTER_SECONDS: Final = 1.0
+"""Authorization is rechecked for a response that took longer, as the token may have been removed."""
 
 
-class UnlistedDoor(Exception):
-    """A route is not on the list of doors, or nobody checks its door; the program does not start."""
+class MissingRoutePolicy(Exception):
+    """A route has no policy, or nothing enforces its policy. The server does not start."""
 
 
 @dataclass(frozen=True)
 class Endpoint:
-    """Handler of one method at one path. What it wants is on the list of doors."""
+    """The handler of one method and path. Its authorization is defined in `route_policy`."""
 
     method: str
     path: str
     """A template, with parameters in braces."""
     handle: Handle
     refuse: Callable[[Request, PlatformError], Response] | None = None
-    """Returns the response to an error, also of the door's checks, where that is not the usual JSON."""
+    """Renders errors, including those of authorization, if they are not the usual JSON."""
 
 
 @dataclass(frozen=True)
 class Ports:
-    """Numbers of the ports that not everybody reaches; 0: there is none, and the first port serves for it."""
+    """The numbers of the restricted ports. 0 means that the main port takes that role."""
 
     functions: int = 0
     broker: int = 0
 
-    def of(self, scope: Scope) -> tuple[Port, ...]:
-        """Return what the port of a request serves for."""
+    def roles(self, scope: Scope) -> tuple[Port, ...]:
+        """Return the roles of a request's port."""
         if scope.get("scheme") == "https":
             return (Port.HTTPS,)
-        _, number = scope.get("server") or ("", None)  # no server has to name itself
+        _, number = scope.get("server") or ("", None)  # `server` is optional in ASGI.
         if number and number in (self.functions, self.broker):
             return (Port.FUNCTIONS if number == self.functions else Port.BROKER,)
-        inner = {Port.FUNCTIONS: self.functions, Port.BROKER: self.broker}
-        return (Port.HTTP, *(port for port, own in inner.items() if not own))
+        restricted = {Port.FUNCTIONS: self.functions, Port.BROKER: self.broker}
+        return (Port.HTTP, *(port for port, port_number in restricted.items() if not port_number))
 
 
-ONE_PORT: Final = Ports()
+SINGLE_PORT: Final = Ports()
 
 
-async def _as_long_as(is_admitted: StillAdmitted, pieces: AsyncIterable[_Content]) -> AsyncIterator[_Content]:
-    """Yield the pieces of a long answer for as long as its reader may have them."""
-    async for piece in pieces:
-        await is_admitted()
-        yield piece
+async def _while_authorized(recheck: Recheck, chunks: AsyncIterable[_Content]) -> AsyncIterator[_Content]:
+    """Yield the chunks of a streamed response while its reader is still authorized."""
+    async for chunk in chunks:
+        await recheck()
+        yield chunk
 
 
-def routes(
-    doors: Iterable[Door], endpoints: Iterable[Endpoint], admit: Admit | None = None, ports: Ports = ONE_PORT
+def build_routes(
+    policies: Iterable[RoutePolicy],
+    endpoints: Iterable[Endpoint],
+    admit: Admit | None = None,
+    ports: Ports = SINGLE_PORT,
 ) -> list[Route]:
-    """Return the routes; doors that want nothing need no `admit`. Raises UnlistedDoor."""
-    listed = tuple(doors)
-    return [Route(one.path, _behind(listed, one, admit, ports), methods=[one.method]) for one in endpoints]
+    """Return the routes. Anonymous routes need no `admit`. Raises MissingRoutePolicy."""
+    all_policies = tuple(policies)
+    return [
+        Route(endpoint.path, _enforce_policy(all_policies, endpoint, admit, ports), methods=[endpoint.method])
+        for endpoint in endpoints
+    ]
 
 
-def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit | None, ports: Ports) -> Handle:
-    """Return the endpoint behind its door."""
-    ours = [door for door in doors if (door.method, door.path) == (endpoint.method, endpoint.path)]
-    if not ours:
-        raise UnlistedDoor(
+def _enforce_policy(
+    policies: Sequence[RoutePolicy], endpoint: Endpoint, admit: Admit | None, ports: Ports
+) -> Handle:
+    """Wrap an endpoint with the checks of its route policy."""
+    matching = [
+        policy for policy in policies if (policy.method, policy.path) == (endpoint.method, endpoint.path)
+    ]
+    if not matching:
+        raise MissingRoutePolicy(
             f"{endpoint.method} {endpoint.path} is not in the route table; add it to service/doors.py "
             "with its ports and required permission"
         )
-    if admit is None and any(door.wants != NOTHING for door in ours):
-        raise UnlistedDoor(
+    if admit is None and any(policy.wants != ANONYMOUS for policy in matching):
+        raise MissingRoutePolicy(
             f"{endpoint.method} {endpoint.path} requires authorization, but no `admit` function checks it"
         )
-    found = {port: door for door in ours for port in door.ports}
+    by_port = {port: policy for policy in matching for port in policy.ports}
 
-    async def answer(request: Request) -> Response:
-        request.scope["template"] = endpoint.path  # metrics count by it
+    async def handle(request: Request) -> Response:
+        request.scope["template"] = endpoint.path  # Used as the path label of metrics.
         if endpoint.refuse:
             request.scope["refuse"] = partial(endpoint.refuse, request)
-        here = ports.of(request.scope)
-        door = next((found[port] for port in here if port in found), None)
-        if door is None:
-            raise _elsewhere(here)
-        request.scope["door"], request.scope["ports"] = door, here
+        port_roles = ports.roles(request.scope)
+        policy = next((by_port[port] for port in port_roles if port in by_port), None)
+        if policy is None:
+            raise _wrong_port_error(port_roles)
+        request.scope["door"], request.scope["ports"] = policy, port_roles
         began = time.monotonic()
-        check = await admit(request, door) if admit else None
+        recheck = await admit(request, policy) if admit else None
         response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
-            response = shown_to(holder, response)
-        if check and door.method == "GET" and time.monotonic() - began > LONG_SECONDS:
-            await check()
-        if check and isinstance(response, StreamingResponse):
-            response.body_iterator = _as_long_as(check, response.body_iterator)
+            response = redact_run_secrets(holder, response)
+        if recheck and policy.method == "GET" and time.monotonic() - began > RECHECK_AFTER_SECONDS:
+            await recheck()
+        if recheck and isinstance(response, StreamingResponse):
+            response.body_iterator = _while_authorized(recheck, response.body_iterator)
         return response
 
-    return answer
+    return handle
 
 
-def _elsewhere(here: tuple[Port, ...]) -> AccessDenied | NotFound:
-    """Return the refusal of a door that is on other ports.
+def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | NotFound:
+    """Return the error for a route that is served only on other ports.
 
-    The Broker delivers again after a 404, not after a 403. While pods of an earlier version are replaced, its
-    events arrive at the wrong port, and none may be lost.
+    The Broker redelivers after a 404, but not after a 403. During an upgrade its events can arrive at the
+    wrong port, and must not be lost.
     """
-    if here == (Port.FUNCTIONS,):
+    if port_roles == (Port.FUNCTIONS,):
         return AccessDenied("this port serves only invocations between functions")
     return NotFound("no route exists at this path on this port")
 
 
-def shown_to(holder: Holder, response: Response) -> Response:
-    """Return a response with placeholders for keys of durable runs, unless its reader may answer callbacks.
+def redact_run_secrets(holder: Holder, response: Response) -> Response:
+    """Replace the secrets of durable runs in a response, unless its reader may send callbacks.
 
-    Whoever knows a key may use it.
+    Anyone who knows such a secret can use it.
     """
     if OPERATE in holder.rights:
         return response
     if isinstance(response, StreamingResponse):
-        response.body_iterator = _hiding(response.body_iterator)
+        response.body_iterator = _redact_stream(response.body_iterator)
         return response
-    shown = redact_keys(bytes(response.body).decode("latin-1")).encode(
-        "latin-1"
-    )  # leaves all other bytes alone
-    if shown != response.body:
-        response.body = shown
-        response.headers["content-length"] = str(len(shown))
+    # latin-1 preserves all other bytes.
+    redacted = redact_keys(bytes(response.body).decode("latin-1")).encode("latin-1")
+    if redacted != response.body:
+        response.body = redacted
+        response.headers["content-length"] = str(len(redacted))
     return response
 
 
-async def _hiding(pieces: AsyncIterable[str | bytes | memoryview]) -> AsyncIterator[str | bytes | memoryview]:
-    """Yield the pieces of a response; those of logs are texts of whole lines."""
-    async for piece in pieces:
-        yield redact_keys(piece) if isinstance(piece, str) else piece
+async def _redact_stream(
+    chunks: AsyncIterable[str | bytes | memoryview],
+) -> AsyncIterator[str | bytes | memoryview]:
+    """Yield a response's redacted chunks. Log chunks are strings of whole lines."""
+    async for chunk in chunks:
+        yield redact_keys(chunk) if isinstance(chunk, str) else chunk

@@ -1,4 +1,4 @@
-"""Reads a file with a secret a line, such as a mounted Secret, and reloads it after changes."""
+"""Reads a file with one secret per line, such as a mounted Secret, and reloads it on change."""
 
 import logging
 from collections.abc import Callable
@@ -23,19 +23,22 @@ class SecretLines(Generic[T]):
     def __init__(self, path: Path, read: Callable[[str], T | None]) -> None:
         self._path = path
         self._read = read
-        self._stamp: tuple[int, int] | None = None
-        self._known: tuple[T, ...] = ()
+        self._file_version: tuple[int, int] | None = None
+        self._secrets: tuple[T, ...] = ()
 
-    def known(self) -> tuple[T, ...]:
+    def current(self) -> tuple[T, ...]:
         """Return the current secrets. Raises OSError."""
         status = self._path.stat()
-        stamp = (status.st_mtime_ns, status.st_ino)
-        if stamp != self._stamp:
-            read = [self._secret(*line) for line in enumerate(self._text().splitlines(), 1)]
-            self._known, self._stamp = tuple(secret for secret in read if secret is not None), stamp
-        return self._known
+        file_version = (status.st_mtime_ns, status.st_ino)
+        if file_version != self._file_version:
+            parsed = [self._parse_line(*line) for line in enumerate(self._read_text().splitlines(), 1)]
+            self._secrets, self._file_version = (
+                tuple(secret for secret in parsed if secret is not None),
+                file_version,
+            )
+        return self._secrets
 
-    def _secret(self, number: int, line: str) -> T | None:
+    def _parse_line(self, number: int, line: str) -> T | None:
         try:
             return self._read(line.strip())
         except BadLine as error:
@@ -43,7 +46,7 @@ class SecretLines(Generic[T]):
             logger.warning("ignoring an invalid line in a secrets file", extra=extra)
             return None
 
-    def _text(self) -> str:
+    def _read_text(self) -> str:
         content = self._path.read_bytes()
         try:
             return textfiles.decode(content, str(self._path))

@@ -1,6 +1,6 @@
-"""uvicorn with a graceful shutdown: unready first, then no new connections, then time to finish requests.
+"""Runs uvicorn with graceful shutdown and TLS certificate reloading.
 
-Its certificate for HTTPS can be renewed while the process runs.
+On shutdown the server becomes unready, then stops accepting connections, then finishes its requests.
 """
 
 import asyncio
@@ -29,12 +29,12 @@ _Version = tuple[int, int]
 """Modification times of both files, in nanoseconds."""
 
 
-_KEPT_SECONDS: Final = 120
-"""How long idle connections stay open: longer than load balancers use them (60 s, some 90 s).
+_KEEP_ALIVE_SECONDS: Final = 120
+"""Longer than the idle timeout of load balancers, which is 60 to 90 s.
 
-Otherwise they send requests to connections that are just being closed, and answer 502.
+Otherwise they would send requests on connections that are being closed, and return 502.
 """
-WRONG_SETTINGS: Final = 2
+EXIT_INVALID_SETTINGS: Final = 2
 _Settings = TypeVar("_Settings", bound=ProgramSettings)
 
 logger = logging.getLogger(__name__)
@@ -52,10 +52,10 @@ class Certificate:
 
     def __init__(self, settings: TlsSettings) -> None:
         self._settings = settings
-        self._seen: _Version = self._version()
+        self._loaded_version: _Version = self._version()
         self._newest = self._load()
         self.context: Final = self._load()
-        """For a server; it uses the newest certificate for each handshake."""
+        """The server's context. It uses the newest certificate for each handshake."""
         self.context.sni_callback = self._choose
 
     def _choose(self, connection: Any, name: str | None, context: ssl.SSLContext) -> None:
@@ -65,8 +65,8 @@ class Certificate:
     def _current(self) -> ssl.SSLContext:
         try:
             version = self._version()
-            if version != self._seen:
-                self._newest, self._seen = self._load(), version
+            if version != self._loaded_version:
+                self._newest, self._loaded_version = self._load(), version
                 logger.info("reloaded the TLS certificate")
         except CertificateUnusable as error:
             logger.warning("failed to reload the TLS certificate", extra=fields(error=str(error)))
@@ -85,17 +85,19 @@ class Certificate:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         try:
-            context.load_cert_chain(self._settings.certificate, self._settings.key, password=_no_passphrase)
+            context.load_cert_chain(
+                self._settings.certificate, self._settings.key, password=_reject_passphrase
+            )
         except (OSError, ValueError) as error:
-            places = f"TLS_CERT_FILE {self._settings.certificate} and TLS_KEY_FILE {self._settings.key}"
+            files = f"TLS_CERT_FILE {self._settings.certificate} and TLS_KEY_FILE {self._settings.key}"
             raise CertificateUnusable(
-                f"{places} are not a valid certificate and key pair: {error}; specify two matching PEM files"
+                f"{files} are not a valid certificate and key pair: {error}; specify two matching PEM files"
             ) from error
         return context
 
 
-def _no_passphrase() -> str:
-    """Refuse an encrypted key; OpenSSL would ask for the passphrase on the terminal."""
+def _reject_passphrase() -> str:
+    """Reject an encrypted key. OpenSSL would prompt for the passphrase on the terminal."""
     raise ValueError("the key is encrypted")
 
 
@@ -128,14 +130,14 @@ class Server(uvicorn.Server):
         for port in filter(None, (settings.durable_port, settings.broker_port)):
             await self._listen(port)
         address, *secure = self.addresses
-        also = {"secure_address": secure[0]} if secure else {}
+        secure_field = {"secure_address": secure[0]} if secure else {}
         logger.info(
             "listening",
-            extra=fields(address=address, **also, version=VERSION, environment=settings.environment),
+            extra=fields(address=address, **secure_field, version=VERSION, environment=settings.environment),
         )
 
     async def _listen(self, port: int, context: ssl.SSLContext | None = None) -> None:
-        """Serve the application on a further port; uvicorn supports only one."""
+        """Serve the application on an additional port. uvicorn supports only one."""
         config = self.config
         try:
             server = await asyncio.get_running_loop().create_server(
@@ -186,15 +188,15 @@ def _config(app: Starlette, settings: HttpSettings) -> uvicorn.Config:
         access_log=False,
         server_header=False,
         proxy_headers=False,
-        timeout_keep_alive=_KEPT_SECONDS,
+        timeout_keep_alive=_KEEP_ALIVE_SECONDS,
         timeout_graceful_shutdown=max(1, int(settings.shutdown_grace_seconds - settings.drain_delay_seconds)),
     )
 
 
 def run(read: Callable[[Mapping[str, str]], _Settings], build: Callable[[_Settings], Starlette]) -> int:
-    """Serve until the process is told to stop; return 0, or WRONG_SETTINGS with the reason on stderr.
+    """Serve until stopped. Return 0, or EXIT_INVALID_SETTINGS with the reason on stderr.
 
-    `read` and `build` may raise SettingsError. If the port is in use, uvicorn ends the process with status 3.
+    `read` and `build` may raise SettingsError. If the port is in use, uvicorn exits with status 3.
     """
     try:
         settings = read(os.environ)
@@ -202,9 +204,9 @@ def run(read: Callable[[Mapping[str, str]], _Settings], build: Callable[[_Settin
         server = Server(build(settings), settings.http)
     except (SettingsError, CertificateUnusable) as error:
         sys.stderr.write(f"{error}\n")
-        return WRONG_SETTINGS
-    # Many systems start processes with 1,024 open files, which strangers' connections could use up.
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        return EXIT_INVALID_SETTINGS
+    # Many systems default to 1,024 open files, which anonymous connections could exhaust.
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     server.run()
     return 0

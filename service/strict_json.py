@@ -1,4 +1,4 @@
-"""Strict JSON: refuses duplicate keys, NaN, infinity and deep nesting. Pure."""
+"""Strict JSON parsing: rejects duplicate keys, NaN, infinity and deep nesting. Pure."""
 
 import json
 import math
@@ -11,7 +11,7 @@ MAX_DEPTH: Final = 64
 
 
 class InvalidJson(ValueError):
-    """The text is not acceptable JSON. The message says what is wrong and repeats no data."""
+    """The input is not acceptable JSON. The message describes the problem without quoting data."""
 
 
 def loads(text: bytes | str) -> Any:
@@ -36,18 +36,18 @@ def loads(text: bytes | str) -> Any:
 _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     keys = dict(pairs)
     if len(keys) != len(pairs):
         raise InvalidJson("an object has duplicate keys")
     return keys
 
 
-def _refuse_constant(name: str) -> NoReturn:
+def _reject_constant(name: str) -> NoReturn:
     raise InvalidJson(f"{name} is not valid JSON")
 
 
-def _finite(text: str) -> float:
+def _parse_finite_float(text: str) -> float:
     number = float(text)
     if not math.isfinite(number):
         raise InvalidJson("a number is too large")
@@ -55,5 +55,5 @@ def _finite(text: str) -> float:
 
 
 _DECODER: Final = json.JSONDecoder(
-    object_pairs_hook=_unique, parse_constant=_refuse_constant, parse_float=_finite
+    object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant, parse_float=_parse_finite_float
 )

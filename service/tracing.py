@@ -1,28 +1,29 @@
-"""Records spans with the OpenTelemetry SDK and sends them over OTLP. Imported only if an endpoint is set.
+"""Records spans with the OpenTelemetry SDK and exports them over OTLP.
 
-The SDK reads the rest of its variables itself: OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES,
-OTEL_TRACES_SAMPLER, OTEL_BSP_*, OTEL_EXPORTER_OTLP_HEADERS, ... (configuration/sdk-environment-variables.md
-of its specification). The provider is not the process's: Pulumi's SDK would trace its own calls with that.
+This module is imported only if an endpoint is set. The SDK reads its other variables itself, such as
+OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER, OTEL_BSP_* and OTEL_EXPORTER_OTLP_HEADERS.
+The provider is not registered globally, because Pulumi's SDK would then trace its own calls.
 
-A build.start costs 3 to 4 % more CPU with its ten spans, and an event that is only counted nearly twice as
-much with its one: hence MINOR_SPANS.
+The ten spans of a build.start add 3 to 4 % CPU. One span nearly doubles the cost of an event that is only
+counted, which is why MINOR_SPANS limits those.
 
 The spans of an event's trace:
+- `CloudEvents Process {type}`: from the request's first byte to the reply.
+- `wait in queue`: the wait for the function's earlier events.
+- `process event`: the work, which may continue after the reply.
+- `build`: recorded when the build ends. Its children are `wait for build slot` if it was queued, `wait for
+  pod`, `run kaniko`, and `report` until the control plane has the result.
+- `receive_cloudevent`: an invocation. Calls that the handler makes with its `traceparent` are children of
+  `handler_execution`.
 
-- `CloudEvents Process {type}`: an event, from the request's first byte to the reply
-- `wait in queue`, `process event`: the wait for earlier events of the function; the work, which may continue
-  after the reply
-- `build`: appears when the build has ended: `wait for build slot` if it was queued, `wait for pod`,
-  `run kaniko`, and `report` until the service has the result
-- `receive_cloudevent`: a call; what the handler calls with its `traceparent` is below `handler_execution`
+Search by `correlation.id`, `error.type` (a build's failure reason), `lambda.function`, `build.job_name`,
+`cloudevents.event_id` (`ce.id` in a function's span) or `faas.coldstart`. In the control plane's spans,
+client errors do not have status ERROR.
 
-Search by `correlation.id`, `error.type` (of a build its reason), `lambda.function`, `build.job_name`,
-`cloudevents.event_id` (of a function's span `ce.id`) or `faas.coldstart`. Of the service's spans only
-failures that are not the sender's have status ERROR.
-
-Without a collector 2,048 spans wait in memory, and the rest is dropped. Of events that are only counted
-(`parser.*`, `response.*`) 50 a second have spans; dry runs and background work have none. `baggage` is not
-passed on. A killed process loses its last spans: 5 seconds of the service, one second of a function.
+Without a collector, 2,048 spans are buffered and the rest is dropped. Events that are only counted
+(`parser.*`, `response.*`) get at most 50 spans per second. Dry runs and background work get none. `baggage`
+is not propagated. A killed process loses its last spans: 5 seconds in the control plane, one second in a
+function.
 """
 
 import contextlib
@@ -65,11 +66,11 @@ class OtlpTracer(Tracer):
     """Records spans and sends them in batches, in its own thread. Drops spans while the queue is full."""
 
     def __init__(self, exporter: SpanExporter) -> None:
-        # No exit handler: it would wait for a collector that does not answer.
+        # No exit handler, because it would wait for an unresponsive collector.
         self._provider = TracerProvider(resource=_resource(), shutdown_on_exit=False)
         self._provider.add_span_processor(BatchSpanProcessor(exporter))
         self._exporter = exporter
-        self._follows = isinstance(self._provider.sampler, ParentBased)
+        self._is_parent_based = isinstance(self._provider.sampler, ParentBased)
         self._minor = Bucket()
         self._tracer = self._provider.get_tracer("knative-lambda", VERSION)
 
@@ -84,14 +85,14 @@ class OtlpTracer(Tracer):
         minor: bool = False,
     ) -> AbstractContextManager[Span]:
         """Record a span, see `automation.ports.Tracer`."""
-        if parent and self._follows and _is_left_out(parent):
-            return NULL_SPAN  # its children keep the sender's context, which says the same
-        context = _below(parent) if parent else _current.get()
+        if parent and self._is_parent_based and _is_unsampled(parent):
+            return NULL_SPAN  # Its children keep the sender's context, which is also unsampled.
+        context = _parent_context(parent) if parent else _current.get()
         if (context is None and not serves) or (minor and self._minor.take(MINOR_SPANS, time.monotonic())):
             return NULL_SPAN
         kind = SpanKind.SERVER if serves else SpanKind.INTERNAL
         span = self._tracer.start_span(name, context or Context(), kind, attributes, start_time=began_ns)
-        return _recording(span)
+        return _activate(span)
 
     def record_span(
         self,
@@ -104,27 +105,27 @@ class OtlpTracer(Tracer):
         failure: str = "",
     ) -> str | None:
         """Record a span that has ended, see `automation.ports.Tracer`."""
-        if not parent or (self._follows and _is_left_out(parent)):
+        if not parent or (self._is_parent_based and _is_unsampled(parent)):
             return None
         span = self._tracer.start_span(
-            name, _below(parent), attributes=attributes, start_time=_nanoseconds(began)
+            name, _parent_context(parent), attributes=attributes, start_time=_nanoseconds(began)
         )
         if failure:
             span.set_status(StatusCode.ERROR, failure)
         span.end(_nanoseconds(ended))
-        return _Recorded(span).traceparent
+        return _SdkSpan(span).traceparent
 
     def close(self, seconds: float) -> None:
-        """Send the recorded spans, within this time."""
-        # The SDK's own shutdown takes no limit from its caller: 30 seconds, and the exporter's retries.
-        ending = threading.Thread(target=self._provider.shutdown, name="last spans", daemon=True)
-        ending.start()
-        ending.join(seconds)
-        if ending.is_alive():
+        """Flush the recorded spans, within `seconds`."""
+        # The SDK's shutdown accepts no timeout. It takes up to 30 seconds, plus the exporter's retries.
+        shutdown_thread = threading.Thread(target=self._provider.shutdown, name="last spans", daemon=True)
+        shutdown_thread.start()
+        shutdown_thread.join(seconds)
+        if shutdown_thread.is_alive():
             self._exporter.shutdown()
 
 
-class _Recorded(Span):
+class _SdkSpan(Span):
     """A span of the SDK."""
 
     def __init__(self, span: trace.Span) -> None:
@@ -132,9 +133,9 @@ class _Recorded(Span):
 
     @property
     def traceparent(self) -> str | None:
-        """The span as a parent."""
-        own = self._span.get_span_context()
-        return f"00-{own.trace_id:032x}-{own.span_id:016x}-{own.trace_flags:02x}"
+        """The `traceparent` value for children of this span."""
+        span_context = self._span.get_span_context()
+        return f"00-{span_context.trace_id:032x}-{span_context.span_id:016x}-{span_context.trace_flags:02x}"
 
     def set_attributes(self, attributes: Attributes) -> None:
         """Add attributes."""
@@ -142,19 +143,19 @@ class _Recorded(Span):
 
 
 def create(settings: TracingSettings) -> OtlpTracer:
-    """Return the tracer that sends to the endpoint, by the protocol that the settings say."""
+    """Return a tracer that exports to the configured endpoint and protocol."""
     return OtlpTracer(_exporter(settings))
 
 
-def _below(traceparent: str) -> Context:
+def _parent_context(traceparent: str) -> Context:
     return _CONTEXT.extract({"traceparent": traceparent}, Context())
 
 
-def _nanoseconds(moment: datetime.datetime) -> int:
-    return round(moment.timestamp() * 1e6) * 1000  # a float has no room for more
+def _nanoseconds(timestamp: datetime.datetime) -> int:
+    return round(timestamp.timestamp() * 1e6) * 1000  # A float is precise only to microseconds.
 
 
-def _is_left_out(traceparent: str) -> bool:
+def _is_unsampled(traceparent: str) -> bool:
     """Return whether the trace is not sampled: the last bit of the flags, in version 00."""
     return len(traceparent) == _VERSION_00_CHARACTERS and traceparent[-1] in "02468ace"
 
@@ -178,10 +179,10 @@ def _resource() -> Resource:
 
 
 @contextlib.contextmanager
-def _recording(span: trace.Span) -> Iterator[Span]:
+def _activate(span: trace.Span) -> Iterator[Span]:
     token = _current.set(trace.set_span_in_context(span, Context()))
     try:
-        yield _Recorded(span)
+        yield _SdkSpan(span)
     except BaseException as error:
         _record_error(span, error)
         raise
@@ -191,7 +192,7 @@ def _recording(span: trace.Span) -> Iterator[Span]:
 
 
 def _record_error(span: trace.Span, error: BaseException) -> None:
-    """Add the error to the span. A sender's mistake is no failure, and its text may repeat event data."""
+    """Add an error to the span. A client error is not a failure, and its text may quote event data."""
     if not isinstance(error, PlatformError):
         span.set_attribute("error.type", type(error).__qualname__)
         span.set_status(StatusCode.ERROR)

@@ -25,7 +25,7 @@ def test_programs_tell_it_and_nothing_else(command):
 @pytest.mark.parametrize(
     "document",
     [
-        pytest.param(lambda: json.loads(openapi.text()), id="OpenAPI"),
+        pytest.param(lambda: json.loads(openapi.document_json()), id="OpenAPI"),
         pytest.param(asyncapi.document, id="AsyncAPI"),
         pytest.param(lambda: yaml.safe_load((ROOT / "docs/asyncapi.yaml").read_text()), id="its file"),
     ],

@@ -8,7 +8,7 @@ from http import HTTPStatus
 from kn_lambda.client import connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
-from service.sign_in_links import MINUTES, link
+from service.sign_in_links import VALID_MINUTES, create_link
 
 
 def console(args: Namespace, output: Output) -> None:
@@ -35,6 +35,6 @@ def console(args: Namespace, output: Output) -> None:
 
 def _print_sign_in_link(address: str, token: str, output: Output) -> str:
     """Print and return a single-use sign-in link to the address."""
-    url = link(address, token, time.time())
-    output.info(f"  single-use sign-in link, valid for {MINUTES} minutes: {url}")
+    url = create_link(address, token, time.time())
+    output.info(f"  single-use sign-in link, valid for {VALID_MINUTES} minutes: {url}")
     return url

@@ -25,45 +25,49 @@ from service.console_pages import (
     sign_in,
 )
 from service.console_pages.responses import Console as Console
-from service.console_pages.responses import Shared, is_opened, refusal
+from service.console_pages.responses import SharedQuery, error_page, is_navigation
 from service.errors import NotFound
 from service.rate_limits import ReadRate
 from service.routing import Endpoint
 from service.sessions import Sessions
 
-_PATIENCE_SECONDS: Final = 0.5
+_COUNT_TIMEOUT_SECONDS: Final = 0.5
 
 
 def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
-    """Return the endpoints. Errors are answered with pages."""
+    """Return the console's endpoints. Errors are rendered as pages."""
     modules = (change, code, dead_letters, events, function, functions, plans, platform, runs)
-    waiting = Shared(lambda: _undecided(console))
-    found = [
-        *(_counting(waiting, one) for module in modules for one in module.endpoints(console)),
+    pending_count = SharedQuery(lambda: _count_pending_plans(console))
+    all_endpoints = [
+        *(
+            _with_pending_count(pending_count, endpoint)
+            for module in modules
+            for endpoint in module.endpoints(console)
+        ),
         *sign_in.endpoints(console, sessions, rate),
         Endpoint("GET", f"{PREFIX}{{name}}", _static_file),
         Endpoint("GET", "/console/{rest:path}", _not_found),
     ]
-    return [replace(one, refuse=partial(refusal, console)) for one in found]
+    return [replace(endpoint, refuse=partial(error_page, console)) for endpoint in all_endpoints]
 
 
-def _counting(waiting: Shared[int], endpoint: Endpoint) -> Endpoint:
-    """Return the endpoint, for which the plans are counted that wait: each page says how many.
+def _with_pending_count(pending_count: SharedQuery[int], endpoint: Endpoint) -> Endpoint:
+    """Wrap an endpoint to count the pending plans, which the navigation of each page shows.
 
-    A page that refreshes itself does so without its navigation, and needs no count.
+    An automatic refresh omits the navigation, and needs no count.
     """
 
     async def handle(request: Request) -> Response:
         request.state.undecided = 0
-        if is_opened(request):
+        if is_navigation(request):
             with contextlib.suppress(TimeoutError):
-                request.state.undecided = await asyncio.wait_for(waiting.get(), _PATIENCE_SECONDS)
+                request.state.undecided = await asyncio.wait_for(pending_count.get(), _COUNT_TIMEOUT_SECONDS)
         return await endpoint.handle(request)
 
     return replace(endpoint, handle=handle)
 
 
-async def _undecided(console: Console) -> int:
+async def _count_pending_plans(console: Console) -> int:
     try:
         return len((await console.automation.list_plans(Query(limit=MAX_LIMIT))).plans)
     except PlatformError:
@@ -77,9 +81,9 @@ async def _not_found(request: Request) -> Response:
 
 
 async def _static_file(request: Request) -> Response:
-    found = ASSETS.get(request.path_params["name"])
-    if found is None:
+    asset = ASSETS.get(request.path_params["name"])
+    if asset is None:
         raise NotFound("file not found")
-    # A URL with `v` holds the content's digest and may be cached for good.
-    kept = "public, max-age=31536000, immutable" if "v" in request.query_params else "no-store"
-    return Response(found.content, media_type=found.media_type, headers={"cache-control": kept})
+    # A URL with `v` contains the content's digest and can be cached forever.
+    cache_control = "public, max-age=31536000, immutable" if "v" in request.query_params else "no-store"
+    return Response(asset.content, media_type=asset.media_type, headers={"cache-control": cache_control})

@@ -18,9 +18,9 @@ from automation.events.field_readers import format_value
 from automation.events.model import to_json_text
 from automation.events.types import TYPES
 from service import strict_json
-from service.cloudevents import AS_STRUCTURED
+from service.cloudevents import STRUCTURED_HEADERS
 from service.console_pages.responses import Console, redirect_to
-from service.event_handler import Answer
+from service.event_handler import EventResponse
 from service.routing import Endpoint
 
 SOURCE: Final = "console"
@@ -33,24 +33,26 @@ _SHOWN_ON_PAGE: Final = frozenset(
 
 
 def endpoints(console: Console) -> list[Endpoint]:
-    """Return the endpoint; the required rights depend on the event."""
+    """Return the endpoint. The required permission depends on the event."""
 
     async def change(request: Request) -> Response:
         fields = await console.form(request)
-        event = event_of(fields)
+        event = event_from_form(fields)
         if fields.get("do") != "send":
-            return await planned(console, request, event)
+            return await plan_page(console, request, event)
         plan_id = fields.get("plan")
         try:
-            answer = await answer_to(console, request, {**event, **({"planid": plan_id} if plan_id else {})})
+            reply = await send_for_reply(
+                console, request, {**event, **({"planid": plan_id} if plan_id else {})}
+            )
         except PlanOutdated:
-            return await planned(console, request, event, outdated=True)
-        return result_page(console, request, event, answer)
+            return await plan_page(console, request, event, outdated=True)
+        return result_page(console, request, event, reply)
 
     return [Endpoint("POST", "/console/changes", change)]
 
 
-def event_of(fields: Mapping[str, str]) -> dict[str, Any]:
+def event_from_form(fields: Mapping[str, str]) -> dict[str, Any]:
     """Return the event of a form with `type`, `subject`, and `data` as JSON. Raises InvalidEvent."""
     try:
         data = strict_json.loads(fields.get("data", "{}"))
@@ -67,48 +69,46 @@ def event_of(fields: Mapping[str, str]) -> dict[str, Any]:
     }
 
 
-async def planned(
+async def plan_page(
     console: Console, request: Request, event: dict[str, Any], *, edited: bool = False, outdated: bool = False
 ) -> Response:
-    """Answer with the plan of an event, and a button that sends it. Raises PlatformError.
+    """Render an event's plan, with a button that sends the event. Raises PlatformError.
 
-    `edited` says that the event's code comes from the editor, and not from a form.
+    `edited` means that the event's code comes from the editor and not from a form.
     """
     if event["type"] not in TYPES:
         raise InvalidEvent(f"type: unknown event type {format_value(event['type'])}")
-    plan = await answer_to(console, request, {**event, "dryrun": True})
+    plan = await send_for_reply(console, request, {**event, "dryrun": True})
     return console.page(request, "change", event=event, plan=plan, edited=edited, outdated=outdated)
 
 
-async def answer_to(console: Console, request: Request, event: Mapping[str, Any]) -> dict[str, Any]:
+async def send_for_reply(console: Console, request: Request, event: Mapping[str, Any]) -> dict[str, Any]:
     """Send an event, and return the reply's data. Raises PlatformError."""
-    return said(await sent(console, request, event))
+    return reply_data(await send_event(console, request, event))
 
 
-def said(answer: Answer) -> dict[str, Any]:
+def reply_data(response: EventResponse) -> dict[str, Any]:
     """Return the data of a reply; a function's own response may be any text."""
     try:
-        found = json.loads(answer.body)
+        data = json.loads(response.body)
     except ValueError:
-        found = answer.body.decode("utf-8", "replace")
-    return found if isinstance(found, dict) else {"result": {"statusCode": answer.status, "body": found}}
+        data = response.body.decode("utf-8", "replace")
+    return data if isinstance(data, dict) else {"result": {"statusCode": response.status, "body": data}}
 
 
-async def sent(console: Console, request: Request, event: Mapping[str, Any]) -> Answer:
+async def send_event(console: Console, request: Request, event: Mapping[str, Any]) -> EventResponse:
     """Send an event for the signed-in user, and return the reply. Raises PlatformError."""
     now = datetime.datetime.now(datetime.UTC).isoformat()
     message = to_json_text({**event, "time": now})
-    return await console.cloud_events.handle(AS_STRUCTURED, message, request.state.context)
+    return await console.cloud_events.handle(STRUCTURED_HEADERS, message, request.state.context)
 
 
-def result_page(
-    console: Console, request: Request, event: dict[str, Any], answer: dict[str, Any]
-) -> Response:
+def result_page(console: Console, request: Request, event: dict[str, Any], reply: dict[str, Any]) -> Response:
     """Redirect to the plan, build or function that shows the result; otherwise show the reply."""
-    if answer.get("status") == "parked":
-        return redirect_to(f"/console/plans/{answer['plan_id']}")
-    if answer.get("status") in ("started", "queued"):
-        return redirect_to(f"/console/builds/{urllib.parse.quote(answer['build_id'])}")
-    if answer.get("status") in _SHOWN_ON_PAGE and event.get("subject"):
+    if reply.get("status") == "parked":
+        return redirect_to(f"/console/plans/{reply['plan_id']}")
+    if reply.get("status") in ("started", "queued"):
+        return redirect_to(f"/console/builds/{urllib.parse.quote(reply['build_id'])}")
+    if reply.get("status") in _SHOWN_ON_PAGE and event.get("subject"):
         return redirect_to(f"/console/functions/{urllib.parse.quote(event['subject'])}")
-    return console.page(request, "change_answer", event=event, answer=answer)
+    return console.page(request, "change_answer", event=event, answer=reply)

@@ -1,6 +1,6 @@
-"""The editors: of a function's code, with its differences between revisions, and of a new function.
+"""The code editor, with diffs between revisions, and the form for a new function.
 
-Converts a revision's archive to texts that people can edit, and back.
+It converts a revision's archive to editable text files, and back.
 """
 
 import asyncio
@@ -25,48 +25,48 @@ from automation.source import build_context
 from automation.source.build_context import File
 from automation.source.code import CHUNK_BYTES
 from console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
-from service.console_pages.change import answer_to, event_of, planned, result_page
+from service.console_pages.change import event_from_form, plan_page, result_page, send_for_reply
 from service.console_pages.responses import Console, redirect_to
 from service.errors import NotFound
-from service.rest.functions import described
-from service.rest.parameters import function_of
+from service.rest.functions import require_function
+from service.rest.parameters import function_from_path
 from service.routing import Endpoint
 
 PATH: Final = "/console/functions/{third_party_id}/{parser_id}/code"
-EDITED_BYTES: Final = 256 * 1024
-"""Limit for all texts together, since one form sends them all."""
+MAX_EDITABLE_BYTES: Final = 256 * 1024
+"""Limit for all editable files together, because one form submits them all."""
 
 _EXECUTABLE: Final = 0o111
-_FILE: Final = "file:"
-"""Prefix of form fields with a file's text, before the file's path."""
+_FILE_FIELD_PREFIX: Final = "file:"
+"""Prefix of the form fields that contain a file's text. The file's path follows it."""
 
 
 @dataclass(frozen=True)
-class Texts:
-    """The files of an archive: those that can be edited, and the sizes of all others."""
+class ArchiveFiles:
+    """The files of an archive: the content of editable ones, and the sizes of all others."""
 
     texts: Mapping[str, str]
     others: Mapping[str, int]
 
     @classmethod
-    def of(cls, archive: IO[bytes]) -> Self:
+    def from_archive(cls, archive: IO[bytes]) -> Self:
         """Read an archive that `CodeKeeper.of_revision` returned."""
-        texts, others, left = {}, {}, EDITED_BYTES
+        texts, sizes, remaining = {}, {}, MAX_EDITABLE_BYTES
         with tarfile.open(fileobj=archive, mode="r:gz") as files:
             for member in files:
-                text = _text(files, member) if member.size <= left else None
+                text = _read_text(files, member) if member.size <= remaining else None
                 if text is None:
-                    others[member.name] = member.size
+                    sizes[member.name] = member.size
                 else:
                     texts[member.name] = text
-                    left -= member.size
-        return cls(texts, others)
+                    remaining -= member.size
+        return cls(texts, sizes)
 
 
-def edited(archive: IO[bytes], texts: Mapping[str, str]) -> tuple[str, IO[bytes]]:
-    """Replace texts in an archive; return the SHA-256 of the new archive, and the archive, to be closed.
+def edit_archive(archive: IO[bytes], texts: Mapping[str, str]) -> tuple[str, IO[bytes]]:
+    """Replace files in an archive. Return its SHA-256 and the new archive, which the caller closes.
 
-    Other files, modes and line endings stay as they are.
+    Other files, modes and line endings are preserved.
     """
     with tarfile.open(fileobj=archive, mode="r:gz") as files:
         members = {member.name: member for member in files}
@@ -75,25 +75,25 @@ def edited(archive: IO[bytes], texts: Mapping[str, str]) -> tuple[str, IO[bytes]
         def contents() -> Iterator[File]:
             for name in sorted({*members, *texts}):
                 if name not in texts:
-                    yield name, members[name].size, _pieces(files, members[name])
+                    yield name, members[name].size, _read_chunks(files, members[name])
                     continue
                 content = texts[name].encode()
-                if name in members and b"\r\n" in b"".join(_pieces(files, members[name])):
+                if name in members and b"\r\n" in b"".join(_read_chunks(files, members[name])):
                     content = content.replace(b"\n", b"\r\n")
                 yield name, len(content), (content,)
 
-        return packed(contents(), executable)
+        return pack_archive(contents(), executable)
 
 
-def packed(files: Iterable[File], executable: Collection[str] = ()) -> tuple[str, IO[bytes]]:
-    """Return the SHA-256 of an archive of files, sorted by path, and the archive, to be closed."""
-    _, made = build_context.pack(files, executable)
-    digest = hashlib.file_digest(made, "sha256")  # type: ignore[arg-type] # it has `readinto`
-    made.seek(0)
-    return digest.hexdigest(), made
+def pack_archive(files: Iterable[File], executable: Collection[str] = ()) -> tuple[str, IO[bytes]]:
+    """Pack files that are sorted by path. Return the SHA-256 and the archive, which the caller closes."""
+    _, archive = build_context.pack(files, executable)
+    digest = hashlib.file_digest(archive, "sha256")  # type: ignore[arg-type] # it has `readinto`
+    archive.seek(0)
+    return digest.hexdigest(), archive
 
 
-def differences(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
+def diff_files(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
     """Return the lines of a unified diff, by file."""
     return [
         line
@@ -104,97 +104,115 @@ def differences(before: Mapping[str, str], after: Mapping[str, str]) -> list[str
     ]
 
 
-def _text(files: tarfile.TarFile, member: tarfile.TarInfo) -> str | None:
+def _read_text(files: tarfile.TarFile, member: tarfile.TarInfo) -> str | None:
     try:
-        return textfiles.decode(b"".join(_pieces(files, member)), member.name)
+        return textfiles.decode(b"".join(_read_chunks(files, member)), member.name)
     except textfiles.UnreadableText:
         return None
 
 
-def _pieces(files: tarfile.TarFile, member: tarfile.TarInfo) -> Iterable[bytes]:
+def _read_chunks(files: tarfile.TarFile, member: tarfile.TarInfo) -> Iterable[bytes]:
     content = files.extractfile(member)
-    while content and (piece := content.read(CHUNK_BYTES)):
-        yield piece
+    while content and (chunk := content.read(CHUNK_BYTES)):
+        yield chunk
 
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
     automation = console.automation
 
-    async def texts_of(function: FunctionId, revision: int) -> Texts:
+    async def load_files(function: FunctionId, revision: int) -> ArchiveFiles:
         with await automation.code.open_revision(function, revision) as archive:
-            return await asyncio.to_thread(Texts.of, archive)
+            return await asyncio.to_thread(ArchiveFiles.from_archive, archive)
 
     async def show(request: Request) -> Response:
-        function = function_of(request)
-        found = await described(function, automation.describe)
-        asked = request.query_params.get("revision") or str(_newest(found)["revision"])
-        if not asked.isdecimal():
+        function = function_from_path(request)
+        description = await require_function(function, automation.describe)
+        revision_text = request.query_params.get("revision") or str(_newest(description)["revision"])
+        if not revision_text.isdecimal():
             raise InvalidEvent("revision: must be a revision number")
-        shown = await texts_of(function, int(asked))
-        running = shown if int(asked) == found["revision"] else await texts_of(function, found["revision"])
+        files = await load_files(function, int(revision_text))
+        running_files = (
+            files
+            if int(revision_text) == description["revision"]
+            else await load_files(function, description["revision"])
+        )
         return editor(
-            request, found, shown, revision=int(asked), diff=differences(running.texts, shown.texts)
+            request,
+            description,
+            files,
+            revision=int(revision_text),
+            diff=diff_files(running_files.texts, files.texts),
         )
 
-    def editor(request: Request, found: Mapping[str, Any], shown: Texts, **values: Any) -> Response:
-        usual = {"name": str(function_of(request)), "base": _newest(found)["revision"], "outdated": False}
-        return console.page(request, "code", found=found, **vars(shown), **usual | values)
+    def editor(
+        request: Request, description: Mapping[str, Any], files: ArchiveFiles, **values: Any
+    ) -> Response:
+        defaults = {
+            "name": str(function_from_path(request)),
+            "base": _newest(description)["revision"],
+            "outdated": False,
+        }
+        return console.page(request, "code", found=description, **vars(files), **defaults | values)
 
     async def change(request: Request) -> Response:
-        function = function_of(request)
+        function = function_from_path(request)
         form = await console.form(request)
-        found = await described(function, automation.describe)
-        typed = {name.removeprefix(_FILE): text for name, text in form.items() if name.startswith(_FILE)}
+        description = await require_function(function, automation.describe)
+        submitted = {
+            name.removeprefix(_FILE_FIELD_PREFIX): text
+            for name, text in form.items()
+            if name.startswith(_FILE_FIELD_PREFIX)
+        }
         if form.get("new"):
-            typed[form["new"]] = form.get("text", "")
-        newest, base = _newest(found), _revision(found, form.get("base", ""))
-        present = await texts_of(function, newest["revision"])
-        diff = differences(present.texts, {**present.texts, **typed})
+            submitted[form["new"]] = form.get("text", "")
+        newest, base = _newest(description), _revision(description, form.get("base", ""))
+        current = await load_files(function, newest["revision"])
+        diff = diff_files(current.texts, {**current.texts, **submitted})
         if newest["content_hash"] != base["content_hash"]:
-            mine = Texts({**present.texts, **typed}, present.others)
-            return editor(request, found, mine, revision=newest["revision"], diff=diff, outdated=True)
-        changed = {path: text for path, text in typed.items() if present.texts.get(path) != text}
+            draft = ArchiveFiles({**current.texts, **submitted}, current.others)
+            return editor(request, description, draft, revision=newest["revision"], diff=diff, outdated=True)
+        changed = {path: text for path, text in submitted.items() if current.texts.get(path) != text}
         with await automation.code.open_revision(function, newest["revision"]) as archive:
-            made = await asyncio.to_thread(edited, archive, changed)
-        event = event_of({"type": f"{NEWER}command.service.update", "subject": str(function)})
+            packed_archive = await asyncio.to_thread(edit_archive, archive, changed)
+        event = event_from_form({"type": f"{NEWER}command.service.update", "subject": str(function)})
         event["data"] = {
             "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
-            "spec": {"source": await _source(console, function, *made)},
+            "spec": {"source": await _store_archive(console, function, *packed_archive)},
         }
-        return await planned(console, request, event, edited=True)
+        return await plan_page(console, request, event, edited=True)
 
     async def show_new(request: Request) -> Response:
-        given = dict(request.query_params)
-        if "name" not in given:
-            given["name"] = await _third_party(console)
-        begun = _shown(given)
-        schedule = next((one["schedule"] for one in begun.spec.get("schedules", ())), "")
-        offered = {
-            "packages": begun.packages,
-            "on": ", ".join(begun.spec.get("on", ())),
+        fields = dict(request.query_params)
+        if "name" not in fields:
+            fields["name"] = await _default_name_prefix(console)
+        selected = _displayed_starter(fields)
+        schedule = next((entry["schedule"] for entry in selected.spec.get("schedules", ())), "")
+        defaults = {
+            "packages": selected.packages,
+            "on": ", ".join(selected.spec.get("on", ())),
             "schedule": schedule,
         }
-        return _new_form(console, request, offered | given)
+        return _render_new_form(console, request, defaults | fields)
 
     async def deploy(request: Request) -> Response:
-        given = await console.form(request)
+        fields = await console.form(request)
         try:
-            function = _function(given.get("name", ""))
-            found = await automation.describe(function)
-            if found and found["phase"] != "deleted":
+            function = _parse_function_id(fields.get("name", ""))
+            existing = await automation.describe(function)
+            if existing and existing["phase"] != "deleted":
                 raise InvalidEvent(
                     f"{function} already exists; choose another name, or edit the code on the function's page"
                 )
-            event = event_of({"type": f"{NEWER}command.function.deploy", "subject": str(function)})
-            event["data"] = _data(function, given)
-            event["data"]["spec"]["source"] = await _stored(console, function, given)
-            answer = await answer_to(console, request, event)
+            event = event_from_form({"type": f"{NEWER}command.function.deploy", "subject": str(function)})
+            event["data"] = _deploy_data(function, fields)
+            event["data"]["spec"]["source"] = await _store_form_files(console, function, fields)
+            reply = await send_for_reply(console, request, event)
         except PlatformError as error:
-            return _new_form(console, request, given, error)
-        if answer.get("status") in ("started", "queued"):
+            return _render_new_form(console, request, fields, error)
+        if reply.get("status") in ("started", "queued"):
             return redirect_to(f"/console/functions/{function}")
-        return result_page(console, request, event, answer)
+        return result_page(console, request, event, reply)
 
     return [
         Endpoint("GET", PATH, show),
@@ -204,104 +222,112 @@ def endpoints(console: Console) -> list[Endpoint]:
     ]
 
 
-async def _source(console: Console, function: FunctionId, digest: str, archive: IO[bytes]) -> dict[str, Any]:
+async def _store_archive(
+    console: Console, function: FunctionId, digest: str, archive: IO[bytes]
+) -> dict[str, Any]:
     """Store and close an archive, and return it as `spec.source`."""
-    place = console.automation.code.location(function, digest)
+    location = console.automation.code.location(function, digest)
     with archive:
-        await console.automation.code.put(place, archive)
-    return {"type": "s3", "s3": {"bucket": place.bucket, "key": place.key}}
+        await console.automation.code.put(location, archive)
+    return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
-def _newest(found: Mapping[str, Any]) -> Mapping[str, Any]:
+def _newest(description: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the latest revision. Raises NotFound."""
-    if not found["revisions"]:
+    if not description["revisions"]:
         raise NotFound("this function has no revision yet, so there is no code to show")
-    newest: Mapping[str, Any] = found["revisions"][0]
+    newest: Mapping[str, Any] = description["revisions"][0]
     return newest
 
 
-def _revision(found: Mapping[str, Any], number: str) -> Mapping[str, Any]:
+def _revision(description: Mapping[str, Any], number: str) -> Mapping[str, Any]:
     """Return the edited revision; if the history no longer lists it, one without a content hash."""
-    known = (one for one in found["revisions"] if str(one["revision"]) == number)
-    return next(known, {"content_hash": None})
+    matches = (revision for revision in description["revisions"] if str(revision["revision"]) == number)
+    return next(matches, {"content_hash": None})
 
 
-async def _third_party(console: Console) -> str:
-    """Return the beginning of a name: the third party of the first function, as most have one only."""
+async def _default_name_prefix(console: Console) -> str:
+    """Return the first function's tenant as a name prefix, because most users have only one."""
     try:
-        found = (await console.automation.list_functions(Query(limit=1))).functions
+        functions = (await console.automation.list_functions(Query(limit=1))).functions
     except PlatformError:
         return ""
-    return f"{found[0]['third_party_id']}/" if found else ""
+    return f"{functions[0]['third_party_id']}/" if functions else ""
 
 
-def _function(name: str) -> FunctionId:
-    third_party, slash, parser = name.strip().partition("/")
-    if not slash or not (NAME.accepts(third_party) and NAME.accepts(parser)):
+def _parse_function_id(name: str) -> FunctionId:
+    tenant, slash, function = name.strip().partition("/")
+    if not slash or not (NAME.accepts(tenant) and NAME.accepts(function)):
         raise InvalidEvent(
             f"name: must be TENANT/NAME, such as shop/prices; each part must be {NAME.allowed}"
         )
-    return FunctionId(third_party, parser)
+    return FunctionId(tenant, function)
 
 
-def _chosen(given: Mapping[str, str]) -> Starter:
+def _selected_starter(fields: Mapping[str, str]) -> Starter:
     """Return the starter that a form names. Raises InvalidEvent."""
     try:
-        return load_starter(given.get("template", "call"), given.get("language", "python"))
+        return load_starter(fields.get("template", "call"), fields.get("language", "python"))
     except LookupError as error:
         raise InvalidEvent(str(error)) from None
 
 
-def _shown(given: Mapping[str, str]) -> Starter:
-    """Return the starter that a page shows: as much of the named one as there is."""
-    for wanted in (given, {**given, "language": "python"}):
+def _displayed_starter(fields: Mapping[str, str]) -> Starter:
+    """Return the starter to display: the selected one, or the closest that exists."""
+    for candidate in (fields, {**fields, "language": "python"}):
         with contextlib.suppress(InvalidEvent):
-            return _chosen(wanted)
-    return _chosen({})
+            return _selected_starter(candidate)
+    return _selected_starter({})
 
 
-async def _stored(console: Console, function: FunctionId, given: Mapping[str, str]) -> dict[str, Any]:
+async def _store_form_files(
+    console: Console, function: FunctionId, fields: Mapping[str, str]
+) -> dict[str, Any]:
     """Store the form's files, and return them as `spec.source`."""
-    language = _chosen(given).language
-    if not given.get("code", "").strip():
+    language = _selected_starter(fields).language
+    if not fields.get("code", "").strip():
         raise InvalidEvent(f"{language.file} is empty; it must contain the handler")
-    texts = {language.file: given["code"], language.packages: given.get("packages", "")}
+    texts = {language.file: fields["code"], language.packages: fields.get("packages", "")}
     files = {name: text.encode() for name, text in sorted(texts.items()) if text.strip()}
-    made = await asyncio.to_thread(packed, [(name, len(data), (data,)) for name, data in files.items()])
-    return await _source(console, function, *made)
+    packed_archive = await asyncio.to_thread(
+        pack_archive, [(name, len(data), (data,)) for name, data in files.items()]
+    )
+    return await _store_archive(console, function, *packed_archive)
 
 
-def _data(function: FunctionId, given: Mapping[str, str]) -> dict[str, Any]:
-    """Return the data of the event that deploys what the form says, without the code. Raises InvalidEvent."""
-    spec = {key: value for key, value in _chosen(given).spec.items() if key not in ("on", "schedules")}
-    if types := given.get("on", "").replace(",", " ").split():
+def _deploy_data(function: FunctionId, fields: Mapping[str, str]) -> dict[str, Any]:
+    """Return the deployment event's data for a form, without the code. Raises InvalidEvent."""
+    spec = {
+        key: value for key, value in _selected_starter(fields).spec.items() if key not in ("on", "schedules")
+    }
+    if types := fields.get("on", "").replace(",", " ").split():
         spec["on"] = types
-    if variables := _variables(given.get("variables", "")):
+    if variables := _parse_variables(fields.get("variables", "")):
         spec["env"] = variables
-    if schedule := given.get("schedule", "").strip():
+    if schedule := fields.get("schedule", "").strip():
         spec["schedules"] = [{"name": "regularly", "schedule": schedule}]
-    if timeout := given.get("timeout", "").strip():
+    if timeout := fields.get("timeout", "").strip():
         spec["timeoutSeconds"] = int(timeout) if timeout.isdecimal() else timeout
     return {
         "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
         "spec": spec,
-        **({"reason": given["reason"]} if given.get("reason", "").strip() else {}),
+        **({"reason": fields["reason"]} if fields.get("reason", "").strip() else {}),
     }
 
 
-def _variables(text: str) -> dict[str, str]:
-    found = {}
+def _parse_variables(text: str) -> dict[str, str]:
+    variables = {}
     for line in filter(str.strip, text.splitlines()):
         name, equals, value = line.partition("=")
         if not equals:
             raise InvalidEvent(f"variables: {line.strip()!r} has no '='; use one NAME=value per line")
-        found[name.strip()] = value.strip()
-    return found
+        variables[name.strip()] = value.strip()
+    return variables
 
 
-def _new_form(
-    console: Console, request: Request, given: Mapping[str, str], error: PlatformError | None = None
+def _render_new_form(
+    console: Console, request: Request, fields: Mapping[str, str], error: PlatformError | None = None
 ) -> Response:
-    """Answer with the form of a new function as it was filled in."""
-    offered = {"starter": _shown(given), "templates": TEMPLATES, "languages": LANGUAGES}
-    return console.page(request, "new_function", error, given=given, **offered)
+    """Render the form for a new function with the submitted values."""
+    options = {"starter": _displayed_starter(fields), "templates": TEMPLATES, "languages": LANGUAGES}
+    return console.page(request, "new_function", error, given=fields, **options)

@@ -1,6 +1,6 @@
-"""One list of what has failed, calls and dead letters; pages that show, replay and purge letters.
+"""The list of failed invocations and dead letters, and pages to show, replay and purge them.
 
-The pages do not refresh themselves: while one reads the queue, its messages are hidden from others.
+These pages do not refresh automatically, because reading the queue hides its messages from other readers.
 """
 
 import functools
@@ -34,192 +34,207 @@ Json = Mapping[str, Any]
 
 PATH: Final = "/console/dead-letters"
 LETTER_PATH: Final = PATH + "/{letter}"
-LISTED: Final = 50
-"""Rows of the list."""
-MOST: Final[Mapping[str, int]] = {"replay": 100, "purge": 1000}
-"""Dead letters of one request: a replay takes a tenth of a second, and the browser waits."""
-_LETTER: Final = re.compile(r"[0-9a-f]{32}")
+PAGE_SIZE: Final = 50
+MAX_PER_ACTION: Final[Mapping[str, int]] = {"replay": 100, "purge": 1000}
+"""Maximum dead letters per request. A replay takes 100 ms each, while the browser waits."""
+_LETTER_ID: Final = re.compile(r"[0-9a-f]{32}")
 _API: Final = "/api/dlq"
-_REFUSALS: Final[Mapping[int, type[PlatformError]]] = {
+_ERRORS_BY_STATUS: Final[Mapping[int, type[PlatformError]]] = {
     400: InvalidEvent,
     403: AccessDenied,
     404: NotFound,
     409: StackBusy,
 }
-"""Errors by status. 401 is missing: both services read one token file, so signing in again is no remedy."""
+"""401 is omitted: both services read the same token file, so signing in again would not help."""
 
 
-def address(where: DeadLetterQueue, page: str = "", **query: str) -> str:
+def page_url(queue: DeadLetterQueue, page: str = "", **query: str) -> str:
     """Return the URL of a page about the dead letters of a queue."""
-    said = query if where is DeadLetterQueue.WAITING else {**query, "place": where}
-    return PATH + (f"/{page}" if page else "") + (f"?{urllib.parse.urlencode(said)}" if said else "")
+    parameters = query if queue is DeadLetterQueue.WAITING else {**query, "place": queue}
+    return (
+        PATH + (f"/{page}" if page else "") + (f"?{urllib.parse.urlencode(parameters)}" if parameters else "")
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
-class Failed:
-    """A row of the list: a failed call, its dead letter, or both."""
+class FailureRow:
+    """A row of the list: a failed invocation, its dead letter, or both."""
 
     run: Json | None = None
     letter: Json | None = None
-    """It has its `place`."""
+    """Includes its queue as `place`."""
 
     @property
     def at(self) -> str:
-        """When it failed last; empty: not known."""
+        """The time of its last failure; empty if unknown."""
         return str(self.run["ended_at"] if self.run else (self.letter or {})["kept_at"] or "")
 
     @property
     def address(self) -> str:
-        """Its page."""
+        """The URL of its page."""
         if self.run:
             return f"/console/runs/{self.run['id']}"
         letter = self.letter or {}
-        return address(letter["place"], letter["id"])
+        return page_url(letter["place"], letter["id"])
 
 
-def rows_of(runs: Iterable[Json], letters: Iterable[Json]) -> list[Failed]:
-    """Return letters, each with its failed call, then the calls without a letter."""
-    failed = {one["id"]: one for one in runs}
-    pairs = ((failed.get(views.run_of(one)), one) for one in letters)
-    rows = [Failed(run=with_subject(run, letter) if run else None, letter=letter) for run, letter in pairs]
+def merge_rows(runs: Iterable[Json], letters: Iterable[Json]) -> list[FailureRow]:
+    """Return the dead letters with their failed invocations, then the invocations without one."""
+    failed = {entry["id"]: entry for entry in runs}
+    pairs = ((failed.get(views.run_of(entry)), entry) for entry in letters)
+    rows = [
+        FailureRow(run=with_subject(run, letter) if run else None, letter=letter) for run, letter in pairs
+    ]
     paired = {row.run["id"] for row in rows if row.run}
-    return [*rows, *(Failed(run=one) for one in failed.values() if one["id"] not in paired)]
+    return [*rows, *(FailureRow(run=entry) for entry in failed.values() if entry["id"] not in paired)]
 
 
 def endpoints(console: Console) -> list[Endpoint]:
-    """Return the endpoints; the path of a single letter matches any word, so it comes last."""
+    """Return the endpoints. The path of a single dead letter matches any word, so it comes last."""
 
     def page(
-        request: Request, template: str, where: DeadLetterQueue = DeadLetterQueue.WAITING, **values: Any
+        request: Request, template: str, queue: DeadLetterQueue = DeadLetterQueue.WAITING, **values: Any
     ) -> Response:
-        own: dict[str, Any] = {
-            "poison": where is DeadLetterQueue.POISON,
-            "to": functools.partial(address, where),
-            "to_queue": address,
+        common: dict[str, Any] = {
+            "poison": queue is DeadLetterQueue.POISON,
+            "to": functools.partial(page_url, queue),
+            "to_queue": page_url,
         }
-        return console.page(request, template, place="failed", **own, **values)
+        return console.page(request, template, place="failed", **common, **values)
 
     async def failed_runs(request: Request) -> list[Json]:
-        found = await console.automation.runs.list(Query(limit=MAX_LIMIT))
-        failed = [run for run in found.runs if run.state == FAILED]
-        return [run.as_json() for run in await DataAccess.of(console.automation, request).runs(failed)]
+        run_page = await console.automation.runs.list(Query(limit=MAX_LIMIT))
+        failed = [run for run in run_page.runs if run.state == FAILED]
+        return [
+            run.as_json() for run in await DataAccess.for_request(console.automation, request).runs(failed)
+        ]
 
-    async def look(request: Request) -> Response:
+    async def list_failures(request: Request) -> Response:
         if request.query_params.get("cause"):
-            return await of_cause(request)
+            return await list_by_cause(request)
         runs, problem = await failed_runs(request), None
-        found: dict[DeadLetterQueue, Json] = {}
+        pages: dict[DeadLetterQueue, Json] = {}
         try:
-            for where in DeadLetterQueue if console.letters.are_kept else ():
-                found[where] = await _letters(console, request, where, count=MAX_COUNT)
-        except PlatformError as error:  # failed calls are worth showing without their letters
+            for queue in DeadLetterQueue if console.letters.is_enabled else ():
+                pages[queue] = await _fetch_dead_letters(console, request, queue, count=MAX_COUNT)
+        except PlatformError as error:  # Failed invocations are still shown without their dead letters.
             problem = error
-        letters = [one for each in found.values() for one in each["letters"]]
-        rows = sorted(rows_of(runs, letters), key=lambda row: row.at, reverse=True)
+        letters = [letter for queue_page in pages.values() for letter in queue_page["letters"]]
+        rows = sorted(merge_rows(runs, letters), key=lambda row: row.at, reverse=True)
         return page(
             request,
             "failed",
             error=problem,
             problem=problem and problem.message,
-            rows=rows[:LISTED],
-            more=len(rows) > LISTED,
-            causes=Counter((one["place"], one["cause"]) for one in letters).most_common(),
-            complete=all(each["complete"] and not each["next"] for each in found.values()),
+            rows=rows[:PAGE_SIZE],
+            more=len(rows) > PAGE_SIZE,
+            causes=Counter((letter["place"], letter["cause"]) for letter in letters).most_common(),
+            complete=all(queue_page["complete"] and not queue_page["next"] for queue_page in pages.values()),
         )
 
-    async def of_cause(request: Request) -> Response:
-        asked = request.query_params
-        where, (_, cause), after = _place(asked), _filter_of(asked), asked.get("after", "")
-        found = await _letters(console, request, where, filter=f"cause={cause}", after=after)
-        rows = [row for row in rows_of(await failed_runs(request), found["letters"]) if row.letter]
-        return page(request, "dead_letters_of_cause", where, cause=cause, found=found, rows=rows, after=after)
+    async def list_by_cause(request: Request) -> Response:
+        query = request.query_params
+        queue, (_, cause), after = _selected_queue(query), _parse_filter(query), query.get("after", "")
+        result = await _fetch_dead_letters(console, request, queue, filter=f"cause={cause}", after=after)
+        rows = [row for row in merge_rows(await failed_runs(request), result["letters"]) if row.letter]
+        return page(
+            request, "dead_letters_of_cause", queue, cause=cause, found=result, rows=rows, after=after
+        )
 
     async def show(request: Request) -> Response:
-        _, letter = _filter_of(request.path_params)
-        where = _place(request.query_params)
-        found = await _ask(console, request, "GET", f"/letters/{letter}", place=where)
-        run = await console.automation.runs.find(views.run_of(found)) if views.run_of(found) else None
-        # Only the page of a call that has failed offers what can be done with its letter.
+        _, letter_id = _parse_filter(request.path_params)
+        queue = _selected_queue(request.query_params)
+        dead_letter = await _request_dlq(console, request, "GET", f"/letters/{letter_id}", place=queue)
+        run = (
+            await console.automation.runs.find(views.run_of(dead_letter))
+            if views.run_of(dead_letter)
+            else None
+        )
+        # Only a failed invocation's page offers the actions for its dead letter.
         if run and (run.kind, run.state, run.has_event, run.next_try_at) == (CALL, FAILED, False, None):
             return redirect_to(f"/console/runs/{run.id}")
-        return page(request, "dead_letter", where, letter=found)
+        return page(request, "dead_letter", queue, letter=dead_letter)
 
-    def doing(action: str) -> list[Endpoint]:
+    def action_endpoints(action: str) -> list[Endpoint]:
         path = f"{PATH}/{action}"
 
-        async def ask(request: Request) -> Response:
+        async def confirm(request: Request) -> Response:
             """Show the number of dead letters, and ask for confirmation."""
-            key, value = _filter_of(request.query_params)
-            where, looked = _place(request.query_params), math.ceil(time.time())
-            found = await _letters(console, request, where, filter=f"{key}={value}", count=1)
-            count = min(found["total"], MOST[action])
-            chosen = {"action": action, "key": key, "value": value, "looked": looked, "count": count}
-            return page(request, "dead_letters_confirmation", where, **chosen, total=found["total"])
+            key, value = _parse_filter(request.query_params)
+            queue, counted_at = _selected_queue(request.query_params), math.ceil(time.time())
+            result = await _fetch_dead_letters(console, request, queue, filter=f"{key}={value}", count=1)
+            count = min(result["total"], MAX_PER_ACTION[action])
+            selection = {"action": action, "key": key, "value": value, "looked": counted_at, "count": count}
+            return page(request, "dead_letters_confirmation", queue, **selection, total=result["total"])
 
-        async def act(request: Request) -> Response:
+        async def perform(request: Request) -> Response:
             fields = await console.form(request)
-            key, value = _filter_of(fields)
-            where = _place(fields)
-            meant: dict[str, object] = {"place": where, "filter": f"{key}={value}"}
-            meant["count"] = fields.get("count", "")
+            key, value = _parse_filter(fields)
+            queue = _selected_queue(fields)
+            selection: dict[str, object] = {"place": queue, "filter": f"{key}={value}"}
+            selection["count"] = fields.get("count", "")
             if key == "cause":
                 # Leave out dead letters that arrived after the confirmed number was shown.
-                meant["minAge"] = f"{_seconds_since(fields.get('looked', ''))}s"
+                selection["minAge"] = f"{_seconds_since(fields.get('looked', ''))}s"
             if action == "purge":
-                meant["confirm"] = True
-            report = await _ask(console, request, "POST", f"/{action}", **meant)
-            done = {"action": action, "key": key, "value": value, "report": report}
-            return page(request, "dead_letters_report", where, **done)
+                selection["confirm"] = True
+            report = await _request_dlq(console, request, "POST", f"/{action}", **selection)
+            summary = {"action": action, "key": key, "value": value, "report": report}
+            return page(request, "dead_letters_report", queue, **summary)
 
-        return [Endpoint("GET", path, ask), Endpoint("POST", path, act)]
+        return [Endpoint("GET", path, confirm), Endpoint("POST", path, perform)]
 
     return [
-        Endpoint("GET", PATH, look),
-        *(endpoint for action in MOST for endpoint in doing(action)),
+        Endpoint("GET", PATH, list_failures),
+        *(endpoint for action in MAX_PER_ACTION for endpoint in action_endpoints(action)),
         Endpoint("GET", LETTER_PATH, show),
     ]
 
 
-async def _letters(console: Console, request: Request, where: DeadLetterQueue, **query: object) -> Json:
-    """Return a page of a queue's letters, each with its `place`. Raises PlatformError."""
-    found = await _ask(console, request, "GET", "/letters", place=where, **query)
-    return {**found, "letters": [{**one, "place": where} for one in found["letters"]]}
+async def _fetch_dead_letters(
+    console: Console, request: Request, queue: DeadLetterQueue, **query: object
+) -> Json:
+    """Return a page of a queue's dead letters, each with its `place`. Raises PlatformError."""
+    result = await _request_dlq(console, request, "GET", "/letters", place=queue, **query)
+    return {**result, "letters": [{**letter, "place": queue} for letter in result["letters"]]}
 
 
-def _filter_of(fields: Mapping[str, Any]) -> tuple[str, str]:
+def _parse_filter(fields: Mapping[str, Any]) -> tuple[str, str]:
     """Return the filter's key and value. Raises NotFound."""
     cause, letter = fields.get("cause", ""), fields.get("letter", "")
     if cause in CAUSES:
         return "cause", cause
-    if _LETTER.fullmatch(letter):
+    if _LETTER_ID.fullmatch(letter):
         return "letter", letter
     raise NotFound("no matching dead letters found")
 
 
-def _place(fields: Mapping[str, str]) -> DeadLetterQueue:
+def _selected_queue(fields: Mapping[str, str]) -> DeadLetterQueue:
     is_poison = fields.get("place") == DeadLetterQueue.POISON
     return DeadLetterQueue.POISON if is_poison else DeadLetterQueue.WAITING
 
 
-def _seconds_since(moment: str) -> int:
-    return max(0, int(time.time()) - int(moment)) if re.fullmatch("[0-9]{1,12}", moment) else 0
+def _seconds_since(timestamp: str) -> int:
+    return max(0, int(time.time()) - int(timestamp)) if re.fullmatch("[0-9]{1,12}", timestamp) else 0
 
 
-async def _ask(console: Console, request: Request, method: str, path: str, **fields: object) -> Any:
-    """Return what the dead letter service answers the user of a request. Raises PlatformError."""
+async def _request_dlq(console: Console, request: Request, method: str, path: str, **fields: object) -> Any:
+    """Call the dead-letter service as the request's user. Raises PlatformError."""
     if request.state.handed_on == SCHEME:
         raise AccessDenied(
             "the dead-letter service requires a token, but no token in API_TOKENS_FILE has this permission"
         )
     if method == "GET":
-        answer = await console.letters.ask(request, method, f"{_API}{path}?{urllib.parse.urlencode(fields)}")
+        response = await console.letters.request(
+            request, method, f"{_API}{path}?{urllib.parse.urlencode(fields)}"
+        )
     else:
-        answer = await console.letters.ask(request, method, _API + path, json.dumps(fields).encode())
+        response = await console.letters.request(request, method, _API + path, json.dumps(fields).encode())
     try:
-        said = json.loads(answer.body)
+        body = json.loads(response.body)
     except ValueError:
-        said = {}
-    if answer.status == 200 and said:
-        return said
-    message = said.get("error") or f"returned status {answer.status}"
-    raise _REFUSALS.get(answer.status, DependencyUnavailable)(f"dead-letter service: {message}")
+        body = {}
+    if response.status == 200 and body:
+        return body
+    message = body.get("error") or f"returned status {response.status}"
+    raise _ERRORS_BY_STATUS.get(response.status, DependencyUnavailable)(f"dead-letter service: {message}")

@@ -1,6 +1,6 @@
-"""Pages that send events: a call of a function, one's own, and those of the platform.
+"""Pages that send events: invocations, custom events and platform events.
 
-Each of these has a form that is made from its schema, and its plan is shown before it is sent.
+Each platform event has a form that is generated from its schema. Its plan is shown before it is sent.
 """
 
 import json
@@ -23,7 +23,7 @@ from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.runs.record import run_id
 from console.event_form import Form, fields_of, invocation_data
 from service import strict_json
-from service.console_pages.change import answer_to, event_of, planned, said, sent
+from service.console_pages.change import event_from_form, plan_page, reply_data, send_event, send_for_reply
 from service.console_pages.responses import Console, problems_of
 from service.errors import NotFound
 from service.routing import Endpoint
@@ -40,11 +40,11 @@ def title_of(event_type: str) -> str:
     return title.partition(";")[0]
 
 
-def _newer(*names: str) -> tuple[str, ...]:
+def _with_prefix(*names: str) -> tuple[str, ...]:
     return tuple(NEWER + name for name in names)
 
 
-_FUNCTIONS: Final = _newer(
+_FUNCTIONS: Final = _with_prefix(
     "command.function.deploy",
     "command.service.update",
     "command.build.start",
@@ -52,16 +52,16 @@ _FUNCTIONS: Final = _newer(
     "command.function.promote",
     "command.service.delete",
 )
-_CALLS: Final = _newer("invoke.sync", "invoke.async")
-_BUILDS: Final = _newer("command.build.retry", "command.build.cancel")
-_LATER: Final = [name for name in ACCEPTED_TYPES if name not in {*_FUNCTIONS, *_CALLS, *_BUILDS}]
+_INVOCATIONS: Final = _with_prefix("invoke.sync", "invoke.async")
+_BUILDS: Final = _with_prefix("command.build.retry", "command.build.cancel")
+_OTHER_TYPES: Final = [name for name in ACCEPTED_TYPES if name not in {*_FUNCTIONS, *_INVOCATIONS, *_BUILDS}]
 
 _GROUPS: Final[Mapping[str, Sequence[str]]] = {
     "Functions": _FUNCTIONS,
-    "Invocations": _CALLS,
+    "Invocations": _INVOCATIONS,
     "Builds": _BUILDS,
-    "Sent by platform components": [name for name in _LATER if not name.startswith(LEGACY)],
-    "Legacy event types": [name for name in _LATER if name.startswith(LEGACY)],
+    "Sent by platform components": [name for name in _OTHER_TYPES if not name.startswith(LEGACY)],
+    "Legacy event types": [name for name in _OTHER_TYPES if name.startswith(LEGACY)],
 }
 """All accepted event types."""
 
@@ -70,144 +70,150 @@ def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def show(request: Request) -> Response:
-        given = request.query_params
-        if not given.get("type"):
-            return _own_form(console, request, given)
-        return await _form(console, request, {**given, "as": FIELDS})
+        fields = request.query_params
+        if not fields.get("type"):
+            return _render_custom_form(console, request, fields)
+        return await _render_form(console, request, {**fields, "as": FIELDS})
 
     async def send(request: Request) -> Response:
-        given = await console.form(request)
-        if "type" not in given:
-            return await _send_own(console, request, given)
-        if given.get("as") in (FIELDS, JSON):
-            return await _form(console, request, given)
+        fields = await console.form(request)
+        if "type" not in fields:
+            return await _send_custom_event(console, request, fields)
+        if fields.get("as") in (FIELDS, JSON):
+            return await _render_form(console, request, fields)
         try:
-            return await planned(console, request, event_of({**given, "data": _data(given)}))
+            return await plan_page(console, request, event_from_form({**fields, "data": _form_data(fields)}))
         except PlatformError as error:
-            return await _form(console, request, given, error)
+            return await _render_form(console, request, fields, error)
 
-    def call_form(request: Request, given: Mapping[str, str], **values: Any) -> Response:
-        typed = {name: given.get(name, "") for name in ("function", "payload")}
-        return console.page(request, "call", **{"answer": None, **typed, **values})
+    def invocation_form(request: Request, fields: Mapping[str, str], **values: Any) -> Response:
+        inputs = {name: fields.get(name, "") for name in ("function", "payload")}
+        return console.page(request, "call", **{"answer": None, **inputs, **values})
 
-    async def show_call(request: Request) -> Response:
-        return call_form(request, request.query_params)
+    async def show_invocation_form(request: Request) -> Response:
+        return invocation_form(request, request.query_params)
 
-    async def call(request: Request) -> Response:
-        given = await console.form(request)
+    async def invoke(request: Request) -> Response:
+        fields = await console.form(request)
         try:
-            data = invocation_data(given.get("payload", "null"), strict_json.loads)
-            event = event_of(
-                {"type": f"{NEWER}invoke.sync", "subject": given.get("function", ""), "data": data}
+            data = invocation_data(fields.get("payload", "null"), strict_json.loads)
+            event = event_from_form(
+                {"type": f"{NEWER}invoke.sync", "subject": fields.get("function", ""), "data": data}
             )
             began = time.perf_counter()
-            answer = await sent(console, request, event)
+            response = await send_event(console, request, event)
         except PlatformError as error:
-            return call_form(request, given, error=error)
-        told = {"status_code": answer.status, "milliseconds": 1000 * (time.perf_counter() - began)}
-        return call_form(request, given, answer=said(answer), event=event, run=_run_of(event), **told)
+            return invocation_form(request, fields, error=error)
+        response_info = {"status_code": response.status, "milliseconds": 1000 * (time.perf_counter() - began)}
+        return invocation_form(
+            request, fields, answer=reply_data(response), event=event, run=_run_id(event), **response_info
+        )
 
     return [
         Endpoint("GET", PATH, show),
         Endpoint("POST", PATH, send),
-        Endpoint("GET", "/console/call", show_call),
-        Endpoint("POST", "/console/call", call),
+        Endpoint("GET", "/console/call", show_invocation_form),
+        Endpoint("POST", "/console/call", invoke),
     ]
 
 
-async def _send_own(console: Console, request: Request, given: Mapping[str, str]) -> Response:
-    """Send an event that functions take by their `on`, and say which of them do."""
+async def _send_custom_event(console: Console, request: Request, fields: Mapping[str, str]) -> Response:
+    """Send a custom event, and show its subscribers."""
     try:
-        if not is_custom_type(own := given.get("own", "").strip()):
+        if not is_custom_type(event_type := fields.get("own", "").strip()):
             raise InvalidEvent('this is a platform event type; use its form under "Platform events" below')
-        event = event_of({**given, "type": own}) | {TENANT_ATTRIBUTE: given.get("team", "").strip()}
-        answer = await answer_to(console, request, event)
+        event = event_from_form({**fields, "type": event_type}) | {
+            TENANT_ATTRIBUTE: fields.get("team", "").strip()
+        }
+        reply = await send_for_reply(console, request, event)
     except PlatformError as error:
-        return _own_form(console, request, given, error=error)
-    return _own_form(
-        console, request, given, answer=answer, correlation_id=request.state.context.correlation_id
+        return _render_custom_form(console, request, fields, error=error)
+    return _render_custom_form(
+        console, request, fields, answer=reply, correlation_id=request.state.context.correlation_id
     )
 
 
-def _own_form(console: Console, request: Request, given: Mapping[str, str], **values: Any) -> Response:
-    """Answer with the form as it was filled in, and who takes which type."""
-    takers: dict[tuple[str, str], list[FunctionId]] = {}
-    for function, says in sorted(console.automation.subscribers.subscriptions.items()):
-        for name in dict.fromkeys(filter(is_custom_type, parse_event_types(*says).takes)):
-            takers.setdefault((name, function.third_party_id), []).append(function)
+def _render_custom_form(
+    console: Console, request: Request, fields: Mapping[str, str], **values: Any
+) -> Response:
+    """Render the custom event form with the submitted values, and the subscribers of each type."""
+    subscribers: dict[tuple[str, str], list[FunctionId]] = {}
+    for function, declaration in sorted(console.automation.subscribers.subscriptions.items()):
+        for name in dict.fromkeys(filter(is_custom_type, parse_event_types(*declaration).takes)):
+            subscribers.setdefault((name, function.third_party_id), []).append(function)
     return console.page(
         request,
         "events",
         place="events",
         groups=_GROUPS,
         title_of=title_of,
-        takers=sorted(takers.items()),
-        given={"team": next((team for _, team in takers), ""), **given},
-        event_id=uuid.uuid4(),  # so that a second click is recognised
+        takers=sorted(subscribers.items()),
+        given={"team": next((tenant for _, tenant in subscribers), ""), **fields},
+        event_id=uuid.uuid4(),  # A second click is then recognised as a duplicate.
         **{"answer": None, **values},
     )
 
 
-def _form_of(given: Mapping[str, str]) -> Form:
+def _form_for_type(fields: Mapping[str, str]) -> Form:
     """Return the form for a type's data. Raises NotFound."""
-    event_type = given.get("type", "")
+    event_type = fields.get("type", "")
     if event_type not in ACCEPTED_TYPES:
         raise NotFound("the event type does not exist or cannot be sent by users")
     # The console's events have no dataschema, which means the first version.
     return Form(fields_of(schemas.document(event_type, TYPES[event_type].versions[0])), strict_json.loads)
 
 
-def _data(given: Mapping[str, str]) -> str:
+def _form_data(fields: Mapping[str, str]) -> str:
     """Return the form's data as JSON. Raises InvalidEvent."""
-    if "data" in given:
-        return given["data"]
-    data, problems = _form_of(given).read(given)
+    if "data" in fields:
+        return fields["data"]
+    data, problems = _form_for_type(fields).read(fields)
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
     return json.dumps(data, ensure_ascii=False)
 
 
-async def _form(
-    console: Console, request: Request, given: Mapping[str, str], error: PlatformError | None = None
+async def _render_form(
+    console: Console, request: Request, fields: Mapping[str, str], error: PlatformError | None = None
 ) -> Response:
-    """Answer with the form as it was filled in, or with its data converted to JSON or to fields."""
-    form = _form_of(given)
+    """Render the form with the submitted values, converting between JSON and fields if asked."""
+    form = _form_for_type(fields)
     problems: Iterable[str] = problems_of(error)
-    texts: Mapping[str, str] | None = given
-    text = given.get("data")
-    if given.get("as") == JSON and text is None:
-        data, problems = form.read(given)
+    texts: Mapping[str, str] | None = fields
+    text = fields.get("data")
+    if fields.get("as") == JSON and text is None:
+        data, problems = form.read(fields)
         text = None if problems else json.dumps(data, ensure_ascii=False, indent=2)
-    elif given.get("as") == FIELDS and text is not None:
-        texts, problems = _written(form, text)
+    elif fields.get("as") == FIELDS and text is not None:
+        texts, problems = _json_to_fields(form, text)
         text = text if texts is None else None
     return console.page(
         request,
         "event_form",
         error,
         place="events",
-        type=given["type"],
-        title=title_of(given["type"]),
-        subject=given.get("subject", ""),
+        type=fields["type"],
+        title=title_of(fields["type"]),
+        subject=fields.get("subject", ""),
         form=form.data,
         texts=texts,
         text=text,
         problems=form.group_errors(problems, whole=text is not None),
-        functions=await _functions(console),
+        functions=await _function_names(console),
     )
 
 
-async def _functions(console: Console) -> list[str]:
-    """Return the names that the form suggests; on an error none, as users can still type one."""
+async def _function_names(console: Console) -> list[str]:
+    """Return the names that the form suggests; empty on an error, since users can type one."""
     try:
-        found = await console.automation.list_functions(Query(limit=MAX_LIMIT))
+        page = await console.automation.list_functions(Query(limit=MAX_LIMIT))
     except PlatformError:
         return []
-    return [f"{one['third_party_id']}/{one['parser_id']}" for one in found.functions]
+    return [f"{function['third_party_id']}/{function['parser_id']}" for function in page.functions]
 
 
-def _written(form: Form, text: str) -> tuple[dict[str, str] | None, list[str]]:
-    """Return JSON as texts of the form's fields, or None and the problems if the fields cannot hold it."""
+def _json_to_fields(form: Form, text: str) -> tuple[dict[str, str] | None, list[str]]:
+    """Convert JSON to form field values. Return None and the errors if it does not fit the form."""
     try:
         data: Any = strict_json.loads(text)
     except strict_json.InvalidJson as error:
@@ -216,7 +222,7 @@ def _written(form: Form, text: str) -> tuple[dict[str, str] | None, list[str]]:
     return texts, [] if texts is not None else ["data: contains values that the form cannot show"]
 
 
-def _run_of(event: Mapping[str, Any]) -> str:
-    """Return the id of the run that a failed call is kept as; empty if its function has no third party."""
+def _run_id(event: Mapping[str, Any]) -> str:
+    """Return the run ID under which a failed invocation is recorded; empty without a tenant."""
     names = event["subject"].split("/")
     return run_id(FunctionId(*names), event["source"], event["id"]) if len(names) == 2 else ""

@@ -1,4 +1,7 @@
-"""The page of a function, with what is wrong, calls, log and neighbours; those of its trial and builds."""
+"""The pages of a function, of its replay test and of its builds.
+
+A function's page shows its conditions, invocations, log, and upstream and downstream functions.
+"""
 
 import asyncio
 import datetime
@@ -23,13 +26,13 @@ from automation.runs.record import DURABLE, JOB
 from console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.failed_code import lines_at
 from service.console_pages.function_log import RecentLines
-from service.console_pages.functions import day_of
+from service.console_pages.functions import load_day_statistics
 from service.console_pages.responses import Console, redirect_to
-from service.console_pages.runs import SHOWN, runs_of
+from service.console_pages.runs import MAX_RECENT_RUNS, load_runs
 from service.data_access import DataAccess
-from service.rest.builds import the_build
-from service.rest.functions import described, trial_of
-from service.rest.parameters import function_of
+from service.rest.builds import get_requested_build
+from service.rest.functions import get_replay_test, require_function
+from service.rest.parameters import function_from_path
 from service.routing import Endpoint
 
 FUNCTION_PATH: Final = "/console/functions/{third_party_id}/{parser_id}"
@@ -37,8 +40,8 @@ FUNCTION_PATH: Final = "/console/functions/{third_party_id}/{parser_id}"
 MAX_LOG_TEXT: Final = 200
 _HOUR: Final = datetime.timedelta(hours=1)
 
-COUNTED: Final = 20
-"""Neighbours whose calls are counted; others have no figure."""
+MAX_COUNTED_NEIGHBOURS: Final = 20
+"""Maximum number of connected functions whose invocations are counted."""
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -47,58 +50,61 @@ def endpoints(console: Console) -> list[Endpoint]:
     logs = RecentLines(automation)
 
     async def function(request: Request) -> Response:
-        asked, text = function_of(request), request.query_params.get("log", "").strip()[:MAX_LOG_TEXT]
-        access, is_day = DataAccess.of(automation, request), "day" in request.query_params
-        found = await access.description(await described(asked, automation.describe))
-        status, calls, chain, log, (runs, instead) = await asyncio.gather(
-            access.status(found),
-            (drawn_day if is_day else drawn)(automation, asked, found),
-            chain_of(automation, asked),
-            logs.of(asked, text, access),
-            runs_of(automation, request, asked),
+        function_id, text = (
+            function_from_path(request),
+            request.query_params.get("log", "").strip()[:MAX_LOG_TEXT],
         )
-        place = status.conditions[0].place if status.conditions else None
+        access, is_day = DataAccess.for_request(automation, request), "day" in request.query_params
+        description = await access.description(await require_function(function_id, automation.describe))
+        status, chart_panel, chain, log, (runs, runs_error) = await asyncio.gather(
+            access.status(description),
+            (day_chart if is_day else hour_chart)(automation, function_id, description),
+            load_event_chain(automation, function_id),
+            logs.search(function_id, text, access),
+            load_runs(automation, request, function_id),
+        )
+        location = status.conditions[0].place if status.conditions else None
         return console.page(
             request,
             "function",
-            name=str(asked),
-            found=found,
-            others=_others(found["revisions"]),
+            name=str(function_id),
+            found=description,
+            others=_rollback_candidates(description["revisions"]),
             looked="looked" in request.query_params,
-            calls=calls,
+            calls=chart_panel,
             is_day=is_day,
             chain=chain,
             log=log,
             log_text=text,
             failures=group_failures(runs),
-            jobs=[run for run in runs if run["kind"] == JOB][:SHOWN],
-            durable=[run for run in runs if run["kind"] == DURABLE][:SHOWN],
-            failures_instead=instead,
+            jobs=[run for run in runs if run["kind"] == JOB][:MAX_RECENT_RUNS],
+            durable=[run for run in runs if run["kind"] == DURABLE][:MAX_RECENT_RUNS],
+            failures_instead=runs_error,
             conditions=status.conditions,
-            lines=await lines_at(automation, found, place) if place else (),
-            settings=list(describe_settings(found["configuration"])),
+            lines=await lines_at(automation, description, location) if location else (),
+            settings=list(describe_settings(description["configuration"])),
         )
 
     async def drift(request: Request) -> Response:
-        asked = function_of(request)
-        await described(asked, automation.check_drift)
-        return redirect_to(f"/console/functions/{asked}?looked")
+        function_id = function_from_path(request)
+        await require_function(function_id, automation.check_drift)
+        return redirect_to(f"/console/functions/{function_id}?looked")
 
     async def trial(request: Request) -> Response:
-        asked = function_of(request)
-        found = await described(asked, automation.describe)
-        waits = status_of(found).first(Reason.TRIED)
+        function_id = function_from_path(request)
+        description = await require_function(function_id, automation.describe)
+        blocked = status_of(description).first(Reason.TRIED)
         return console.page(
             request,
             "trial",
-            name=str(asked),
-            trial=await trial_of(automation, request, found),
-            ways=[one for one in waits.remedies if one.event] if waits else [],
+            name=str(function_id),
+            trial=await get_replay_test(automation, request, description),
+            ways=[remedy for remedy in blocked.remedies if remedy.event] if blocked else [],
         )
 
     async def build(request: Request) -> Response:
-        found = await the_build(automation, request, preview=True)
-        return console.page(request, "build", build=found)
+        record = await get_requested_build(automation, request, preview=True)
+        return console.page(request, "build", build=record)
 
     return [
         Endpoint("GET", FUNCTION_PATH, function),
@@ -108,39 +114,41 @@ def endpoints(console: Console) -> list[Endpoint]:
     ]
 
 
-def _others(revisions: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-    """Return the revisions that are not what runs now under another number."""
+def _rollback_candidates(revisions: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+    """Return the revisions that are not copies of the running one."""
 
     def original(revision: Mapping[str, Any]) -> int:
         return int(revision["restored"] or revision["revision"])
 
-    return [one for one in revisions if original(one) != original(revisions[0])]
+    return [revision for revision in revisions if original(revision) != original(revisions[0])]
 
 
 @dataclass(frozen=True, kw_only=True)
-class Chain:
-    """A function between its neighbours."""
+class EventChain:
+    """The upstream and downstream functions of a function."""
 
     before: Sequence[EventRoute]
     after: Sequence[EventRoute]
     calls: Mapping[FunctionId, str]
-    """Calls of neighbours in the last hour, as far as they are known."""
+    """Their invocation counts in the last hour, where known."""
 
 
-async def chain_of(automation: Automation, function: FunctionId) -> Chain | None:
-    """Return a function's neighbours; None if it says nothing of events, or that is not known."""
+async def load_event_chain(automation: Automation, function: FunctionId) -> EventChain | None:
+    """Return a function's upstream and downstream functions; None if it has none or on error."""
     try:
         before, after = automation.foreign_events.connections(function)
     except PlatformError:
         return None
     if not before and not after:
         return None
-    others = list(dict.fromkeys(one for way in (*before, *after) for one in way.functions))[:COUNTED]
-    counts = await asyncio.gather(*(_calls(automation, one) for one in others))
-    return Chain(before=before, after=after, calls=dict(zip(others, counts, strict=True)))
+    neighbours = list(
+        dict.fromkeys(neighbour for route in (*before, *after) for neighbour in route.functions)
+    )[:MAX_COUNTED_NEIGHBOURS]
+    counts = await asyncio.gather(*(_invocation_count(automation, neighbour) for neighbour in neighbours))
+    return EventChain(before=before, after=after, calls=dict(zip(neighbours, counts, strict=True)))
 
 
-async def _calls(automation: Automation, function: FunctionId) -> str:
+async def _invocation_count(automation: Automation, function: FunctionId) -> str:
     try:
         history = await automation.calls.of(function)
     except PlatformError:
@@ -149,34 +157,36 @@ async def _calls(automation: Automation, function: FunctionId) -> str:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Drawn:
-    """A chart with figures, or the text in their place."""
+class ChartPanel:
+    """A chart with key figures, or a placeholder text."""
 
     chart: InvocationChart | None = None
     figures: Mapping[str, str] | None = None
     errors: int = 0
-    """Failed calls."""
+    """Number of failed invocations."""
     instead: str = ""
     """The reason why there is no chart."""
     quiet: bool = False
-    """Whether the reason is that there were no calls."""
+    """Whether the reason is that there were no invocations."""
 
 
-async def drawn(automation: Automation, function: FunctionId, found: Mapping[str, Any]) -> Drawn:
-    """Return a function's chart, or the reason why there is none. Raises nothing, for the page's sake."""
+async def hour_chart(
+    automation: Automation, function: FunctionId, description: Mapping[str, Any]
+) -> ChartPanel:
+    """Return a function's chart of the last hour, or the reason why there is none. Never raises."""
     try:
         history = await automation.calls.of(function)
     except PlatformError as error:
-        return Drawn(instead=f"Unavailable: {error.message}")
+        return ChartPanel(instead=f"Unavailable: {error.message}")
     if not any((*history.calls, *history.instances)):
-        day, hour_ago = await day_of(automation), datetime.datetime.now(datetime.UTC) - _HOUR
+        day, hour_ago = await load_day_statistics(automation), datetime.datetime.now(datetime.UTC) - _HOUR
         began = day.since if day and day.since and day.since > hour_ago else None
-        told = (
+        message = (
             f"No invocations since metrics collection started at {began:%H:%M} UTC."
             if began
             else "No invocations in the last hour."
         )
-        return Drawn(instead=told, quiet=True)
+        return ChartPanel(instead=message, quiet=True)
     slow = [value for value in history.slow if math.isfinite(value)]
     errors = int(_sum(history.errors))
     figures = {
@@ -185,29 +195,33 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
         **({"p95 latency": "about " + texts.format_duration(max(slow))} if slow else {}),
         "Replicas": format_count(history.instances[-1]) if history.instances else "0",
     }
-    chart = InvocationChart.of(history.calls, history.errors, _pins(found, _HOUR))
-    return Drawn(chart=chart, figures=figures, errors=errors)
+    chart = InvocationChart.of(history.calls, history.errors, _pins(description, _HOUR))
+    return ChartPanel(chart=chart, figures=figures, errors=errors)
 
 
-async def drawn_day(automation: Automation, function: FunctionId, found: Mapping[str, Any]) -> Drawn:
-    """Return the chart of the last day, likewise."""
+async def day_chart(
+    automation: Automation, function: FunctionId, description: Mapping[str, Any]
+) -> ChartPanel:
+    """Return a function's chart of the last day, or the reason why there is none. Never raises."""
     try:
-        own = (await automation.calls.day()).functions.get(function.name)
+        hourly = (await automation.calls.day()).functions.get(function.name)
     except PlatformError as error:
-        return Drawn(instead=f"Unavailable: {error.message}")
-    if not (own and any(own.calls)):
-        return Drawn(instead="No invocations recorded in the last 24 hours.", quiet=True)
-    chart = InvocationChart(calls=own.calls, errors=own.errors, pins=_pins(found, HOURS * _HOUR), is_day=True)
-    errors = int(_sum(own.errors))
-    return Drawn(
+        return ChartPanel(instead=f"Unavailable: {error.message}")
+    if not (hourly and any(hourly.calls)):
+        return ChartPanel(instead="No invocations recorded in the last 24 hours.", quiet=True)
+    chart = InvocationChart(
+        calls=hourly.calls, errors=hourly.errors, pins=_pins(description, HOURS * _HOUR), is_day=True
+    )
+    errors = int(_sum(hourly.errors))
+    return ChartPanel(
         chart=chart,
-        figures={"Invocations": format_count(_sum(own.calls)), "Failed": format_count(errors)},
+        figures={"Invocations": format_count(_sum(hourly.calls)), "Failed": format_count(errors)},
         errors=errors,
     )
 
 
-def _pins(found: Mapping[str, Any], length: datetime.timedelta) -> Sequence[Pin]:
-    revisions = [(one["revision"], one["deployed_at"]) for one in found["revisions"]]
+def _pins(description: Mapping[str, Any], length: datetime.timedelta) -> Sequence[Pin]:
+    revisions = [(revision["revision"], revision["deployed_at"]) for revision in description["revisions"]]
     return pins_of(revisions, datetime.datetime.now(datetime.UTC), length.total_seconds())
 
 

@@ -1,4 +1,4 @@
-"""The newest lines of functions' logs, for their pages."""
+"""The latest log lines of functions, for their pages."""
 
 import datetime
 import time
@@ -12,18 +12,18 @@ from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine, parse_message
 from automation.logs.queries import Query
 from automation.runs.record import run_id
-from service.console_pages.responses import Shared
+from service.console_pages.responses import SharedQuery
 from service.data_access import DataAccess
 
-SHOWN: Final = 100
-"""Lines on a page; `kn-lambda logs` has all."""
-SEARCHED: Final = 1000
-"""Lines that are remembered of a function, and searched."""
-_FUNCTIONS: Final = 32
-"""Functions whose lines are remembered, so that only new ones are read while somebody looks."""
-_LATE: Final = 2 * SECOND
-"""How much later a line may come than others of its time: pods are on several machines."""
-_PATIENCE_SECONDS: Final = 3.0
+MAX_SHOWN_LINES: Final = 100
+"""Lines on a page. `kn-lambda logs` shows all."""
+MAX_CACHED_LINES: Final = 1000
+"""Lines that are cached and searched per function."""
+_MAX_CACHED_FUNCTIONS: Final = 32
+"""Lines are cached so that only new ones are read while a page is open."""
+_MAX_LOG_DELAY: Final = 2 * SECOND
+"""How late a line may arrive relative to others, because pods run on several nodes."""
+_READ_TIMEOUT_SECONDS: Final = 3.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,14 +36,14 @@ class LogLine:
     text: str
     failed: bool = False
     run: str = ""
-    """Id of the run of the call that failed."""
+    """The run ID of the failed invocation."""
     routine: bool = False
     function: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Shown:
-    """Lines, newest first, or the text in their place."""
+class LogPanel:
+    """Lines, newest first, or a placeholder text."""
 
     lines: Sequence[LogLine] = ()
     instead: str = ""
@@ -52,64 +52,68 @@ class Shown:
 
 
 class RecentLines:
-    """Reads functions' logs. For one event loop."""
+    """Reads and caches functions' logs. Not thread-safe."""
 
     def __init__(self, automation: Automation) -> None:
         self._automation = automation
-        self._known: dict[FunctionId, list[PodLine]] = {}
-        self._reading = Shared(self._read)
+        self._cache: dict[FunctionId, list[PodLine]] = {}
+        self._reading = SharedQuery(self._read)
 
-    async def of(self, function: FunctionId, text: str, access: DataAccess) -> Shown:
-        """Return the newest lines that contain a text. Raises nothing, for the page's sake."""
+    async def search(self, function: FunctionId, text: str, access: DataAccess) -> LogPanel:
+        """Return the newest lines that contain a string. Never raises."""
         try:
-            every, unread = await self._reading.get(function)
-            found = await access.lines(function, every)
+            all_lines, unread = await self._reading.get(function)
+            visible = await access.lines(function, all_lines)
         except PlatformError as error:
-            return Shown(instead=f"Unavailable: {error.message}")
-        lines = [(line_of(function, one), one.text) for one in reversed(found)]
-        fitting = [line for line, raw in lines if text.casefold() in f"{line.text}\n{raw}".casefold()]
-        if fitting:
-            return Shown(lines=fitting[:SHOWN], unread=unread)
+            return LogPanel(instead=f"Unavailable: {error.message}")
+        lines = [(to_log_line(function, pod_line), pod_line.text) for pod_line in reversed(visible)]
+        matching = [line for line, raw in lines if text.casefold() in f"{line.text}\n{raw}".casefold()]
+        if matching:
+            return LogPanel(lines=matching[:MAX_SHOWN_LINES], unread=unread)
         if lines:
-            return Shown(instead=f"No matches in the last {len(lines)} log lines.", unread=unread)
-        return Shown(instead="" if unread else "The log is empty.", unread=unread)
+            return LogPanel(instead=f"No matches in the last {len(lines)} log lines.", unread=unread)
+        return LogPanel(instead="" if unread else "The log is empty.", unread=unread)
 
     async def _read(self, function: FunctionId) -> tuple[list[PodLine], str]:
-        """Return the last lines in their order, and which are missing.
+        """Return the last lines in order, and a note about missing ones.
 
-        Raises DependencyUnavailable, Saturated.
+        Raises DependencyUnavailable or Saturated.
         """
-        known = self._known.pop(function, [])
-        query = Query(after=known[-1].at - _LATE) if known else Query(tail=SEARCHED)
+        cached = self._cache.pop(function, [])
+        query = Query(after=cached[-1].at - _MAX_LOG_DELAY) if cached else Query(tail=MAX_CACHED_LINES)
         log = self._automation.function_logs.open_runs(function, query)
-        new, complete, end = list[PodLine](), False, time.monotonic() + _PATIENCE_SECONDS
+        new, complete, deadline = list[PodLine](), False, time.monotonic() + _READ_TIMEOUT_SECONDS
         unread = ""
         try:
-            while not complete and (left := end - time.monotonic()) > 0 and (part := await log.load(left)):
-                new += part.lines
-                complete, unread = part.ended, unread or part.unread
+            while (
+                not complete
+                and (remaining := deadline - time.monotonic()) > 0
+                and (batch := await log.load(remaining))
+            ):
+                new += batch.lines
+                complete, unread = batch.ended, unread or batch.unread
         finally:
             log.close()
-        if not complete and not (known or new):
+        if not complete and not (cached or new):
             raise DependencyUnavailable("the log is still loading; try again in a few seconds")
-        found = sorted({*known, *new}, key=lambda line: (line.at, line.pod))[-SEARCHED:]
+        merged = sorted({*cached, *new}, key=lambda line: (line.at, line.pod))[-MAX_CACHED_LINES:]
         if complete and not unread:
-            self._known[function] = found
-            while len(self._known) > _FUNCTIONS:
-                del self._known[next(iter(self._known))]
-        return found, unread
+            self._cache[function] = merged
+            while len(self._cache) > _MAX_CACHED_FUNCTIONS:
+                del self._cache[next(iter(self._cache))]
+        return merged, unread
 
 
-def line_of(function: FunctionId, line: PodLine) -> LogLine:
+def to_log_line(function: FunctionId, line: PodLine) -> LogLine:
     """Return a line of a pod's log as pages show it."""
-    at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-    said = parse_message(line.text)
+    timestamp = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
+    message = parse_message(line.text)
     return LogLine(
-        at=f"{at:%H:%M:%S}",
+        at=f"{timestamp:%H:%M:%S}",
         revision=line.revision,
-        text=said.text,
-        failed=said.is_error,
-        run=run_id(function, *said.failed_event) if said.failed_event else "",
-        routine=said.is_routine,
+        text=message.text,
+        failed=message.is_error,
+        run=run_id(function, *message.failed_event) if message.failed_event else "",
+        routine=message.is_routine,
         function=str(function),
     )

@@ -1,4 +1,4 @@
-"""The page with all functions: first those that need a person, each with the reason."""
+"""The list of all functions. Those that need attention come first, each with its reason."""
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,16 +15,16 @@ from automation.errors import PlatformError
 from automation.function_stacks.function_list import Query
 from automation.functions.status import Level
 from components import naming
-from service.console_pages.responses import Console, Shared, filled, page_after
+from service.console_pages.responses import Console, SharedQuery, page_after, without_empty
 from service.data_access import DataAccess
 from service.rest import functions
 from service.routing import Endpoint
 
 PATH: Final = "/console"
-SHOWN: Final = 100
-"""Functions on a page besides those that need a person."""
-LISTED: Final = 5000
-"""Functions that are looked through."""
+PAGE_SIZE: Final = 100
+"""Functions per page, in addition to those that need attention."""
+MAX_FUNCTIONS: Final = 5000
+"""Maximum number of functions that are loaded."""
 _AFTER: Final = "after"
 
 
@@ -36,44 +36,49 @@ class Row:
 
     @property
     def why(self) -> Mapping[str, Any] | None:
-        """Its worst condition, if that needs a person."""
+        """Its most severe condition, if that needs attention."""
         first = next(iter(self.summary["status"]["conditions"]), None)
         return first if first and first["level"] != Level.WAITS else None
 
     @property
     def address(self) -> str:
-        """The page that tells more of that."""
-        pages = (one["page"] for one in (self.why or {}).get("remedies", ()))
+        """The URL of the page with details about that condition."""
+        pages = (remedy["page"] for remedy in (self.why or {}).get("remedies", ()))
         return "/console/" + next(
-            (one for one in pages if one and not one.endswith("/code")), f"functions/{self.name}"
+            (page for page in pages if page and not page.endswith("/code")), f"functions/{self.name}"
         )
 
     @property
     def name(self) -> str:
-        """Third party and parser."""
+        """The full name, including the tenant."""
         return f"{self.summary['third_party_id']}/{self.summary['parser_id']}"
 
-    def has(self, text: str) -> bool:
-        """Return whether a text is in its name, its last change or its error, or is the name of a person."""
+    def matches(self, text: str) -> bool:
+        """Return whether its name, author, last change or conditions contain a string."""
         deployed, conditions = self.summary["deployed"] or {}, self.summary["status"]["conditions"]
-        texts = self.name, deployed.get("by"), deployed.get("change"), *(one["line"] for one in conditions)
-        return any(text.casefold() in each.casefold() for each in texts if each)
+        texts = (
+            self.name,
+            deployed.get("by"),
+            deployed.get("change"),
+            *(condition["line"] for condition in conditions),
+        )
+        return any(text.casefold() in field.casefold() for field in texts if field)
 
 
 def hours_of(row: Row, day: DailyCounts) -> HourlyCounts:
-    """Return a function's calls in the last day."""
+    """Return a function's hourly invocations in the last day."""
     name = naming.function_name(row.summary["third_party_id"], row.summary["parser_id"])
     return day.functions.get(name) or HourlyCounts()
 
 
 @dataclass(frozen=True, kw_only=True)
-class Listed:
+class FunctionGroups:
     """Functions in the order in which they are shown."""
 
     wrong: Sequence[Row]
-    """Those that need a person."""
+    """Those that need attention."""
     busy: Sequence[Row]
-    """Those with a build or a revision under way."""
+    """Those with a build or a rollout in progress."""
     fine: Sequence[Row]
     """One page of the others."""
     others: int
@@ -87,24 +92,24 @@ class Listed:
     def of(
         cls, summaries: Iterable[Mapping[str, Any]], *, text: str = "", after: str = "", limit: int
     ) -> Self:
-        """Return what fits to a text."""
-        rows = sorted((row for row in map(Row, summaries) if row.has(text)), key=lambda row: row.name)
-        gone = [row for row in rows if row.summary["phase"] == "deleted"]
-        wrong = [row for row in rows if row.why]
-        well = [row for row in rows if not row.why and row not in gone]
-        busy = [row for row in well if row.summary["status"]["conditions"]]
-        fine = [row for row in well if not row.summary["status"]["conditions"]]
-        following = [row for row in fine if row.name > after]
-        page = following[:limit]
+        """Group the functions that match a search string."""
+        rows = sorted((row for row in map(Row, summaries) if row.matches(text)), key=lambda row: row.name)
+        deleted = [row for row in rows if row.summary["phase"] == "deleted"]
+        failing = [row for row in rows if row.why]
+        working = [row for row in rows if not row.why and row not in deleted]
+        busy = [row for row in working if row.summary["status"]["conditions"]]
+        healthy = [row for row in working if not row.summary["status"]["conditions"]]
+        remaining = [row for row in healthy if row.name > after]
+        page = remaining[:limit]
         return cls(
-            wrong=sorted(wrong, key=lambda row: bool(row.why and row.why["level"] == Level.ASKS))
+            wrong=sorted(failing, key=lambda row: bool(row.why and row.why["level"] == Level.ASKS))
             if not after
             else (),
             busy=busy if not after else (),
             fine=page,
-            others=len(fine),
-            after=page[-1].name if len(following) > limit else "",
-            gone=gone if not after else (),
+            others=len(healthy),
+            after=page[-1].name if len(remaining) > limit else "",
+            gone=deleted if not after else (),
         )
 
 
@@ -112,50 +117,50 @@ def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoint."""
     automation = console.automation
 
-    async def read(asked: Query) -> Sequence[Mapping[str, Any]]:
-        found: list[Mapping[str, Any]] = []
-        while len(found) < LISTED:
-            page = await automation.list_functions(asked)
-            found += page.functions
+    async def read(query: Query) -> Sequence[Mapping[str, Any]]:
+        summaries: list[Mapping[str, Any]] = []
+        while len(summaries) < MAX_FUNCTIONS:
+            page = await automation.list_functions(query)
+            summaries += page.functions
             if not page.after:
                 break
-            asked = replace(asked, after=page.after)
-        return found
+            query = replace(query, after=page.after)
+        return summaries
 
-    lists = Shared(read)
+    lists = SharedQuery(read)
 
     async def list_functions(request: Request) -> Response:
-        given = dict(filled(request.query_params))
-        after = given.pop(_AFTER, "")
-        asked = functions.query_of(QueryParams(given))
+        parameters = dict(without_empty(request.query_params))
+        after = parameters.pop(_AFTER, "")
+        query = functions.parse_query(QueryParams(parameters))
         summaries, day, conditions = await asyncio.gather(
-            lists.get(replace(asked, text="", after="", limit=LISTED)),
-            day_of(automation),
+            lists.get(replace(query, text="", after="", limit=MAX_FUNCTIONS)),
+            load_day_statistics(automation),
             console.conditions(),
         )
-        summaries = await DataAccess.of(automation, request).summaries(summaries)
-        found = Listed.of(
-            summaries, text=asked.text, after=after, limit=asked.limit if "limit" in given else SHOWN
+        summaries = await DataAccess.for_request(automation, request).summaries(summaries)
+        groups = FunctionGroups.of(
+            summaries, text=query.text, after=after, limit=query.limit if "limit" in parameters else PAGE_SIZE
         )
         return console.page(
             request,
             "functions",
-            found=found,
+            found=groups,
             conditions=conditions,
             day=day,
             hours_of=hours_of,
-            asked=asked,
+            asked=query,
             begins=not after,
             empty=not summaries,
-            first=page_after(PATH, given, "", name=_AFTER),
-            following=page_after(PATH, given, found.after, name=_AFTER),
+            first=page_after(PATH, parameters, "", name=_AFTER),
+            following=page_after(PATH, parameters, groups.after, name=_AFTER),
         )
 
     return [Endpoint("GET", PATH, list_functions)]
 
 
-async def day_of(automation: Automation) -> DailyCounts | None:
-    """Return the calls of all functions in the last day; None if they are not known. Raises nothing."""
+async def load_day_statistics(automation: Automation) -> DailyCounts | None:
+    """Return all functions' invocations in the last day; None if unknown. Never raises."""
     try:
         return await automation.calls.day()
     except PlatformError:

@@ -1,4 +1,4 @@
-"""Pages of plans that wait for approval: their list, and one plan with its changes and two buttons."""
+"""The list of plans that are pending approval, and the page to approve or reject one."""
 
 from typing import Any, Final
 
@@ -8,7 +8,7 @@ from starlette.responses import Response
 from automation.errors import PlanOutdated, PlatformError
 from automation.functions import approvals
 from automation.pending_plans import Query
-from service.console_pages.responses import Console, filled, page_after, redirect_to
+from service.console_pages.responses import Console, page_after, redirect_to, without_empty
 from service.errors import NotFound
 from service.rest import plans
 from service.routing import Endpoint
@@ -21,36 +21,36 @@ def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
     automation = console.automation
 
-    async def waiting(request: Request) -> Response:
-        given = filled(request.query_params)
-        asked = plans.query_of(given)
-        found = await automation.list_plans(asked)
+    async def list_pending(request: Request) -> Response:
+        parameters = without_empty(request.query_params)
+        query = plans.parse_query(parameters)
+        page = await automation.list_plans(query)
         return console.page(
             request,
             "plans",
             place="plans",
-            plans=found.plans,
-            after=found.after,
-            asked=asked,
-            following=page_after(LIST_PATH, given, found.after),
+            plans=page.plans,
+            after=page.after,
+            asked=query,
+            following=page_after(LIST_PATH, parameters, page.after),
         )
 
-    async def one(request: Request) -> Response:
-        plan_id = await plans.plan_id_of(automation, request)
-        found = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
-        if not found:
+    async def show(request: Request) -> Response:
+        plan_id = await plans.resolve_plan_id(automation, request)
+        matches = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
+        if not matches:
             raise NotFound(
                 await automation.plan_end_reason(plan_id)
                 or "no plan with this ID is pending approval; it was already approved or has expired"
             )
-        plan, problem = await changed(request, plan_id)
-        sender, parked = request.state.holder.sender, found[0]
-        own = approvals.is_same_person((sender.name, *sender.also), (parked["parked_by"] or "",))
+        plan, problem = await preview_changes(request, plan_id)
+        sender, parked = request.state.holder.sender, matches[0]
+        is_own_plan = approvals.is_same_person((sender.name, *sender.also), (parked["parked_by"] or "",))
         return console.page(
-            request, "plan", place="plans", parked=parked, own=own, plan=plan, problem=problem
+            request, "plan", place="plans", parked=parked, own=is_own_plan, plan=plan, problem=problem
         )
 
-    async def changed(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:
+    async def preview_changes(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:
         """Return the changes that the plan's event would make now, or the reason why they are unknown."""
         try:
             _, reply = await plans.resend_event(console, request.state.context, plan_id, {"dryrun": True})
@@ -73,8 +73,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         return redirect_to(LIST_PATH)
 
     return [
-        Endpoint("GET", LIST_PATH, waiting),
-        Endpoint("GET", PLAN_PATH, one),
+        Endpoint("GET", LIST_PATH, list_pending),
+        Endpoint("GET", PLAN_PATH, show),
         Endpoint("POST", f"{PLAN_PATH}/approve", approve),
         Endpoint("POST", f"{PLAN_PATH}/reject", reject),
     ]

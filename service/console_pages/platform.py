@@ -6,7 +6,7 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.build_queue import BuildQueue
 from service import VERSION
-from service.console_pages.functions import day_of
+from service.console_pages.functions import load_day_statistics
 from service.console_pages.responses import Console
 from service.routing import Endpoint
 
@@ -15,7 +15,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoint."""
 
     async def platform(request: Request) -> Response:
-        line, problem = await _builds(console)
+        build_queue, problem = await _load_build_queue(console)
         return console.page(
             request,
             "platform",
@@ -27,15 +27,15 @@ def endpoints(console: Console) -> list[Endpoint]:
             version=VERSION,
             stats=console.automation.stats,
             outcomes=console.metrics.outcomes(),
-            day=await day_of(console.automation),
-            line=line,
+            day=await load_day_statistics(console.automation),
+            line=build_queue,
             line_problem=problem,
         )
 
     return [Endpoint("GET", "/console/platform", platform)]
 
 
-async def _builds(console: Console) -> tuple[BuildQueue | None, str]:
+async def _load_build_queue(console: Console) -> tuple[BuildQueue | None, str]:
     """Return the build queue, or the reason why it is unknown: the rest of the page is shown anyway."""
     try:
         return await console.automation.build_queue(), ""

@@ -1,4 +1,4 @@
-"""What all pages share: their frame, error pages, the form to sign in, redirects, links, and queries."""
+"""Helpers for all pages: layout, error pages, the sign-in form, redirects, links and queries."""
 
 import asyncio
 import time
@@ -15,7 +15,7 @@ from automation.errors import PlatformError
 from automation.functions.status import Condition
 from console.rendering import render
 from service.errors import NotIdentified, Unauthorized, error_headers
-from service.parts import Service
+from service.parts import ServiceDependencies
 from service.responses import HTMLResponse
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
@@ -26,11 +26,11 @@ CONSOLE_HEADERS: Final[Mapping[str, str]] = {
     "connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
     "referrer-policy": "same-origin",
 }
-"""Headers of the console's pages, in place of those of all responses."""
+"""Headers of the console's pages, which override the default response headers."""
 
-Found = TypeVar("Found")
+Result = TypeVar("Result")
 
-SHARED_SECONDS: Final = 1.0
+CACHE_SECONDS: Final = 1.0
 """How long a result is reused; tabs refresh every five seconds."""
 
 
@@ -39,62 +39,64 @@ def page(template: str, status: int = 200, **values: Any) -> Response:
     return HTMLResponse(render(template, **values), status, headers=CONSOLE_HEADERS)
 
 
-def refusal(console: "Console", request: Request, error: PlatformError) -> Response:
-    """Answer an error with a page; without a session it is the sign-in page."""
+def error_page(console: "Console", request: Request, error: PlatformError) -> Response:
+    """Render an error as a page. Without a session, render the sign-in page."""
     if isinstance(error, Unauthorized):
         address = request.url.path + (f"?{request.url.query}" if request.url.query else "")
         if not isinstance(error, NotIdentified):
-            return form(request, address, status=error.status)
-        return form(request, address, problem=error.message, status=error.status, again=console.sign_out)
+            return sign_in_form(request, address, status=error.status)
+        return sign_in_form(
+            request, address, problem=error.message, status=error.status, again=console.sign_out
+        )
     title = _TITLES.get(error.status, "Request failed")
     correlation_id = "" if error.status == 404 else request.state.context.correlation_id
-    answer = page("error", error.status, title=title, message=error.message, correlation_id=correlation_id)
-    answer.headers.update(error_headers(error))
-    return answer
+    response = page("error", error.status, title=title, message=error.message, correlation_id=correlation_id)
+    response.headers.update(error_headers(error))
+    return response
 
 
-def form(
+def sign_in_form(
     request: Request, address: str, *, problem: str = "", status: int = 200, again: str = ""
 ) -> Response:
-    """Return the sign-in page, which then redirects to an address.
+    """Return the sign-in page, which redirects to `address` afterwards.
 
-    `again` is where the identity provider's session ends, so that the next page begins another one.
+    `sign_out_url` ends the identity provider's session, so that the next page starts a new one.
     """
     return page("sign_in", status, next=address, problem=problem, again=again, trusted=_is_trusted(request))
 
 
 def _is_trusted(request: Request) -> bool:
-    """Return whether the browser will keep a session cookie, which needs a trusted connection.
+    """Return whether the connection is secure enough for the browser to store a session cookie.
 
-    Browsers send `Sec-Fetch-Site` only over these, but not those before 2023. The scheme does not count
-    behind a proxy that terminates TLS.
+    Browsers since 2023 send `Sec-Fetch-Site` only over such connections. The scheme is unreliable behind a
+    proxy that terminates TLS.
     """
-    named = "sec-fetch-site" in request.headers
-    return named or request.url.scheme == "https" or request.url.hostname in _LOCAL
+    has_fetch_metadata = "sec-fetch-site" in request.headers
+    return has_fetch_metadata or request.url.scheme == "https" or request.url.hostname in _LOCAL
 
 
-def is_opened(request: Request) -> bool:
-    """Return whether somebody has asked for a page, and not the page that refreshes itself."""
+def is_navigation(request: Request) -> bool:
+    """Return whether a user opened the page, as opposed to an automatic refresh."""
     return request.headers.get("sec-fetch-mode", "navigate") == "navigate"
 
 
-def filled(parameters: QueryParams) -> QueryParams:
+def without_empty(parameters: QueryParams) -> QueryParams:
     """Return the parameters with a value, because forms also send empty fields."""
     return QueryParams([(name, text) for name, text in parameters.multi_items() if text.strip()])
 
 
-def page_after(path: str, given: Mapping[str, str], after: str, name: str = "continue") -> str:
+def page_after(path: str, parameters: Mapping[str, str], after: str, name: str = "continue") -> str:
     """Return the URL of the page that follows `after`; if that is empty, of the first page."""
-    query = {**given, name: after}
+    query = {**parameters, name: after}
     return f"{path}?{urllib.parse.urlencode({name: text for name, text in query.items() if text})}"
 
 
 @dataclass(frozen=True, kw_only=True)
-class Console(Service):
-    """The service, as its pages use it."""
+class Console(ServiceDependencies):
+    """The control plane's dependencies, with helpers for pages."""
 
     conditions: Callable[[], Awaitable[Sequence[Condition]]]
-    """Returns what is wrong with the environment."""
+    """Returns the environment's conditions."""
 
     @property
     def sign_out(self) -> str:
@@ -104,20 +106,20 @@ class Console(Service):
     def page(
         self, request: Request, template: str, error: PlatformError | None = None, **values: Any
     ) -> Response:
-        """Answer with a page. After an error it has that one's status, and tells of it as `problems`."""
-        usual = {
-            "place": "functions",  # its entry in the navigation
+        """Render a page. With an error, use its status and pass its details as `problems`."""
+        defaults = {
+            "place": "functions",  # The active navigation entry.
             "holder": request.state.holder,
             "environment": self.settings.environment,
             "sign_out": self.sign_out,
             "undecided": request.state.undecided,
             "problems": problems_of(error),
         }
-        answer = page(template, error.status if error else 200, **usual | values)
+        response = page(template, error.status if error else 200, **defaults | values)
         if error:
             request.state.context.add_error(error)
-            answer.headers.update(error_headers(error))
-        return answer
+            response.headers.update(error_headers(error))
+        return response
 
     async def form(self, request: Request) -> Mapping[str, str]:
         """Return the fields of a form that are not empty, with LF in place of browsers' CR LF."""
@@ -126,7 +128,7 @@ class Console(Service):
 
 
 def problems_of(error: PlatformError | None) -> tuple[str, ...]:
-    """Return what a form says of an error."""
+    """Return an error's messages for a form."""
     return (error.details or (error.message,)) if error else ()
 
 
@@ -135,20 +137,20 @@ def redirect_to(address: str) -> Response:
     return RedirectResponse(address, status_code=303, headers=CONSOLE_HEADERS)
 
 
-class Shared(Generic[Found]):
-    """Shares one query between tabs that ask for a page at about the same time. For one event loop."""
+class SharedQuery(Generic[Result]):
+    """Shares one query between concurrent requests for a page. Not thread-safe."""
 
-    def __init__(self, read: Callable[..., Awaitable[Found]]) -> None:
+    def __init__(self, read: Callable[..., Awaitable[Result]]) -> None:
         self._read = read
-        self._known: dict[Hashable, tuple[float, asyncio.Future[Found]]] = {}
+        self._cache: dict[Hashable, tuple[float, asyncio.Future[Result]]] = {}
 
-    async def get(self, *asked: Hashable) -> Found:
+    async def get(self, *arguments: Hashable) -> Result:
         """Return the result of `read`, reused for a second. Raises its errors."""
         now = time.monotonic()
-        for key, (began, reading) in list(self._known.items()):
-            if now - began > SHARED_SECONDS and reading.done():
-                del self._known[key]
-        if asked not in self._known:
-            self._known[asked] = now, asyncio.ensure_future(self._read(*asked))
+        for key, (began, future) in list(self._cache.items()):
+            if now - began > CACHE_SECONDS and future.done():
+                del self._cache[key]
+        if arguments not in self._cache:
+            self._cache[arguments] = now, asyncio.ensure_future(self._read(*arguments))
         # A client that disconnects must not cancel the query for the others.
-        return await asyncio.shield(self._known[asked][1])
+        return await asyncio.shield(self._cache[arguments][1])

@@ -1,4 +1,4 @@
-"""Pages of runs: all of a function; one, with what happened in which code; and sending failed ones again."""
+"""Pages of runs: a function's list, a single run, and retries of failed invocations."""
 
 import asyncio
 import datetime
@@ -35,39 +35,46 @@ from automation.runs.record import (
 )
 from console.run_steps import Timeline, tree
 from service.console_pages import dead_letters
-from service.console_pages.failed_code import failed_lines, named_lines
-from service.console_pages.function_log import LogLine, line_of
-from service.console_pages.responses import Console, is_opened, page_after, redirect_to
+from service.console_pages.failed_code import failed_lines, step_lines
+from service.console_pages.function_log import LogLine, to_log_line
+from service.console_pages.responses import Console, is_navigation, page_after, redirect_to
 from service.data_access import DataAccess
-from service.dead_letter_client import letter_of
+from service.dead_letter_client import find_dead_letter
 from service.errors import NotFound, StateConflict
-from service.rest.functions import described
-from service.rest.parameters import function_of
-from service.rest.runs import answer_step, latest_lines, listed, send_again, stop, the_run, whole
+from service.rest.functions import require_function
+from service.rest.parameters import function_from_path
+from service.rest.runs import (
+    cancel_run,
+    complete_callback,
+    get_requested_run,
+    latest_lines,
+    query_runs,
+    retry_run,
+    run_details,
+)
 from service.routing import Endpoint
 
 LIST_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/runs"
 RUN_PATH: Final = "/console/runs/{run_id}"
 
-LISTED: Final = 30
-"""Runs on one page."""
-SHOWN: Final = 5
+PAGE_SIZE: Final = 30
+MAX_RECENT_RUNS: Final = 5
 """Runs of a kind on a function's page."""
 _JOB_LINES: Final = 20
-_FRESH: Final = datetime.timedelta(minutes=2)
+_RECENT: Final = datetime.timedelta(minutes=2)
 _BEFORE: Final = datetime.timedelta(minutes=10)
 _AFTER: Final = datetime.timedelta(hours=1)
-"""Time around a run in which its event's way is looked for."""
+"""The time window around a run in which correlated log lines are searched."""
 
 RETRY_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/retry"
 
-MOST: Final = 100
-"""Failed calls that are sent again at one time."""
-SEARCHED: Final = 1000
-"""Latest runs among which failed calls are looked for."""
+MAX_RETRIED: Final = 100
+"""Maximum number of failed invocations to retry at once."""
+MAX_SEARCHED: Final = 1000
+"""Number of recent runs to search for failed invocations."""
 RETRY_SECONDS: Final = 20.0
-"""Time after which no further call begins, as a browser waits for the page."""
-AT_ONCE: Final = 4
+"""No further retry starts after this time, because a browser is waiting for the page."""
+RETRY_CONCURRENCY: Final = 4
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -75,167 +82,183 @@ def endpoints(console: Console) -> list[Endpoint]:
     automation = console.automation
 
     async def list_runs(request: Request) -> Response:
-        function, given = function_of(request), request.query_params
-        wanted = {name: given[name] for name in ("all", "slowest", "text") if given.get(name)}
-        after = {"continue": given["continue"]} if given.get("continue") else {}
-        asked = QueryParams({**vars(function), **wanted, **after, "limit": LISTED})
-        access = DataAccess.of(automation, request)
-        page = await listed(automation, asked, with_data=access.sees_data)
+        function, parameters = function_from_path(request), request.query_params
+        filters = {name: parameters[name] for name in ("all", "slowest", "text") if parameters.get(name)}
+        after = {"continue": parameters["continue"]} if parameters.get("continue") else {}
+        query = QueryParams({**vars(function), **filters, **after, "limit": PAGE_SIZE})
+        access = DataAccess.for_request(automation, request)
+        page = await query_runs(automation, query, with_data=access.sees_data)
         address = request.url.path
         return console.page(
             request,
             "runs",
             name=str(function),
             runs=await access.describe_runs(page.runs),
-            wanted=wanted,
-            first=after and page_after(address, wanted, ""),
-            following=page.after and page_after(address, wanted, page.after),
+            wanted=filters,
+            first=after and page_after(address, filters, ""),
+            following=page.after and page_after(address, filters, page.after),
         )
 
     async def show(request: Request) -> Response:
-        return await page(request, await the_run(automation, request))
+        return await page(request, await get_requested_run(automation, request))
 
     async def page(
-        request: Request, found: Run, error: PlatformError | None = None, what: str = ""
+        request: Request, record: Run, error: PlatformError | None = None, error_title: str = ""
     ) -> Response:
-        run = await whole(automation, found)
-        described = await automation.describe(found.function) or {"revisions": [], "revision": None}
-        numbers = [one["revision"] for one in described["revisions"]]
-        is_durable = found.kind == DURABLE
+        run = await run_details(automation, record)
+        description = await automation.describe(record.function) or {"revisions": [], "revision": None}
+        numbers = [revision["revision"] for revision in description["revisions"]]
+        is_durable = record.kind == DURABLE
         return console.page(
             request,
             "durable_run" if is_durable else "run",
             error,
-            problem=error and f"{what}: {error.message}",
-            name=str(found.function),
-            running=described["revision"],
-            revisions=described["revisions"],
+            problem=error and f"{error_title}: {error.message}",
+            name=str(record.function),
+            running=description["revision"],
+            revisions=description["revisions"],
             deployed=numbers.index(run["revision"]) if run["revision"] in numbers else None,
-            **await (_of_durable(request, found, run) if is_durable else _of_call(request, found, run)),
+            **await (
+                _durable_values(request, record, run)
+                if is_durable
+                else _invocation_values(request, record, run)
+            ),
         )
 
-    async def _of_call(request: Request, found: Run, run: dict[str, Any]) -> dict[str, Any]:
+    async def _invocation_values(request: Request, record: Run, run: dict[str, Any]) -> dict[str, Any]:
         if run["history"][-1]["what"] == FAILURE_RESPONSE:
-            run["state"] = FAILED  # the service knows before the function's log tells
-        runs, _ = await runs_of(automation, request, found.function)
-        (own,) = group_failures([run], states=(run["state"],))
-        fresh = (
-            found.state in (WAITING, RUNNING)
-            or datetime.datetime.now(datetime.UTC) - found.history[-1].at < _FRESH
+            # The control plane knows of the failure before the function's log shows it.
+            run["state"] = FAILED
+        runs, _ = await load_runs(automation, request, record.function)
+        (group,) = group_failures([run], states=(run["state"],))
+        is_recent = (
+            record.state in (WAITING, RUNNING)
+            or datetime.datetime.now(datetime.UTC) - record.history[-1].at < _RECENT
         )
-        # A page that refreshes itself would hide the letters from others again and again.
-        reads = not fresh or "data" in request.query_params
-        looks = reads or (is_opened(request) and found.state == FAILED)
-        letter = await letter_of(console.letters, request, found) if looks else None
+        # An automatic refresh would repeatedly hide the dead letters from other readers.
+        reads_dead_letter = not is_recent or "data" in request.query_params
+        should_search = reads_dead_letter or (is_navigation(request) and record.state == FAILED)
+        letter = await find_dead_letter(console.letters, request, record) if should_search else None
         return {
             "run": with_subject(run, letter),
             "message": message_of(run),
-            "went_well": found.succeeded_first_try,
-            "reads": reads or letter is not None or found.succeeded_first_try,
+            "went_well": record.succeeded_first_try,
+            "reads": reads_dead_letter or letter is not None or record.succeeded_first_try,
             "data": views.data_of(letter) if letter else run["data"],
-            "throw_away": letter and dead_letters.address(letter["place"], "purge", letter=letter["id"]),
+            "throw_away": letter and dead_letters.page_url(letter["place"], "purge", letter=letter["id"]),
             "where": location_of(run),
-            "same": next((one for one in group_failures(runs) if one.kind == own.kind), own),
+            "same": next(
+                (candidate for candidate in group_failures(runs) if candidate.kind == group.kind), group
+            ),
             "lines": await failed_lines(automation, run),
-            "log": list(map(_line, run["lines"])) or await _job_lines(automation, found),
+            "log": list(map(_line, run["lines"])) or await _job_lines(automation, record),
         }
 
-    async def _of_durable(request: Request, found: Run, run: dict[str, Any]) -> dict[str, Any]:
-        runs, _ = await runs_of(automation, request, found.function)
-        asked = awaited_callback(run)
-        failed = [one for one in run["steps"] if one["state"] == FAILED and one["parent"] is None]
-        broke = failed[-1] if failed and run["state"] == FAILED else None
-        matters = asked or broke
-        lines = await named_lines(automation, run, matters["name"] or "") if matters else ()
+    async def _durable_values(request: Request, record: Run, run: dict[str, Any]) -> dict[str, Any]:
+        runs, _ = await load_runs(automation, request, record.function)
+        callback = awaited_callback(run)
+        failed = [step for step in run["steps"] if step["state"] == FAILED and step["parent"] is None]
+        failed_step = failed[-1] if failed and run["state"] == FAILED else None
+        relevant_step = callback or failed_step
+        lines = await step_lines(automation, run, relevant_step["name"] or "") if relevant_step else ()
         return {
             "run": run,
             "message": message_of(run),
             "steps": tree(run["steps"]),
             "times": Timeline(run, datetime.datetime.now(datetime.UTC)),
-            "failed": broke,
+            "failed": failed_step,
             "lines": lines or await failed_lines(automation, run),
-            "others": [one for one in runs if one["kind"] == DURABLE and one["id"] != found.id][:SHOWN],
+            "others": [other for other in runs if other["kind"] == DURABLE and other["id"] != record.id][
+                :MAX_RECENT_RUNS
+            ],
         }
 
     async def retry(request: Request) -> Response:
-        found = await the_run(automation, request)
+        run = await get_requested_run(automation, request)
         try:
-            told = await send_again(console, request, found)
+            result = await retry_run(console, request, run)
         except PlatformError as error:
-            return await page(request, found, error, "Could not retry the run")
-        return redirect_to(f"/console/runs/{told['run_id']}")
+            return await page(request, run, error, "Could not retry the run")
+        return redirect_to(f"/console/runs/{result['run_id']}")
 
     async def cancel(request: Request) -> Response:
-        found = await the_run(automation, request)
+        run = await get_requested_run(automation, request)
         try:
-            await stop(automation, found, request.state.holder.name)
+            await cancel_run(automation, run, request.state.holder.name)
         except PlatformError as error:
-            return await page(request, found, error, "Could not cancel the run")
-        return redirect_to(f"/console/runs/{found.id}")
+            return await page(request, run, error, "Could not cancel the run")
+        return redirect_to(f"/console/runs/{run.id}")
 
-    async def answer(request: Request) -> Response:
-        found, said = await the_run(automation, request), await console.form(request)
-        step, text = said.get("step", ""), said.get("result", "").strip()
-        error = text if "is_error" in said else None
+    async def send_callback(request: Request) -> Response:
+        run, fields = await get_requested_run(automation, request), await console.form(request)
+        step, text = fields.get("step", ""), fields.get("result", "").strip()
+        error = text if "is_error" in fields else None
         try:
-            await answer_step(automation, found, step, _value(text), error, request.state.holder.name)
+            await complete_callback(
+                automation, run, step, _parse_input(text), error, request.state.holder.name
+            )
         except PlatformError as problem:
-            return await page(request, found, problem, "Could not send the response")
-        return redirect_to(f"/console/runs/{found.id}")
+            return await page(request, run, problem, "Could not send the response")
+        return redirect_to(f"/console/runs/{run.id}")
 
-    async def way(request: Request) -> Response:
-        found = await the_run(automation, request)
-        if not found.entry.correlation_id:
+    async def correlated_logs(request: Request) -> Response:
+        run = await get_requested_run(automation, request)
+        if not run.entry.correlation_id:
             raise NotFound("this run has no correlation ID")
-        times = (found.began_at - _BEFORE, found.ended_at + _AFTER)
+        times = (run.began_at - _BEFORE, run.ended_at + _AFTER)
         since, until = (int(time.timestamp()) * SECOND for time in times)
-        access = DataAccess.of(automation, request)
-        passed = await access.correlated_lines(found.entry.correlation_id, since, until)
-        lines = [line_of(function, line) for function, line in passed.steps]
+        access = DataAccess.for_request(automation, request)
+        correlated = await access.correlated_lines(run.entry.correlation_id, since, until)
+        lines = [to_log_line(function, line) for function, line in correlated.steps]
         hours = math.ceil((datetime.datetime.now(datetime.UTC) - times[0]) / datetime.timedelta(hours=1))
         return console.page(
-            request, "event_way", run=found.as_json(), lines=lines, complete=passed.complete, hours=hours
+            request, "event_way", run=run.as_json(), lines=lines, complete=correlated.complete, hours=hours
         )
 
     async def confirm_all(request: Request) -> Response:
-        function, like = function_of(request), request.query_params.get("like", "")
-        found, looked = await described(function, automation.describe), int(time.time() * 1000)
-        calls = await failed_calls(automation, request, function, looked, like)
+        function, like = function_from_path(request), request.query_params.get("like", "")
+        description, counted_at = (
+            await require_function(function, automation.describe),
+            int(time.time() * 1000),
+        )
+        invocations = await find_failed_invocations(automation, request, function, counted_at, like)
         return console.page(
             request,
             "failed_calls_confirmation",
             name=str(function),
-            running=found["revision"],
-            count=len(calls),
-            more=len(calls) == MOST,
-            message=message_of(calls[0].as_json()) if like and calls else "",
-            fields={"looked": looked, "like": like},
+            running=description["revision"],
+            count=len(invocations),
+            more=len(invocations) == MAX_RETRIED,
+            message=message_of(invocations[0].as_json()) if like and invocations else "",
+            fields={"looked": counted_at, "like": like},
         )
 
     async def retry_all(request: Request) -> Response:
-        function, given = function_of(request), await console.form(request)
-        # Calls that have failed since the number was shown are not meant.
-        looked = given.get("looked", "")
-        before = int(looked) if looked.isdecimal() else 0
-        report = await send_all(
-            console, request, await failed_calls(automation, request, function, before, given.get("like", ""))
+        function, fields = function_from_path(request), await console.form(request)
+        # Exclude invocations that failed after the confirmed number was shown.
+        counted_at = fields.get("looked", "")
+        before = int(counted_at) if counted_at.isdecimal() else 0
+        report = await retry_runs(
+            console,
+            request,
+            await find_failed_invocations(automation, request, function, before, fields.get("like", "")),
         )
         return console.page(request, "failed_calls_report", name=str(function), report=report)
 
     return [
-        Endpoint("GET", f"{RUN_PATH}/way", way),
+        Endpoint("GET", f"{RUN_PATH}/way", correlated_logs),
         Endpoint("GET", LIST_PATH, list_runs),
         Endpoint("POST", f"{RUN_PATH}/cancel", cancel),
         Endpoint("GET", RUN_PATH, show),
         Endpoint("POST", f"{RUN_PATH}/retry", retry),
-        Endpoint("POST", f"{RUN_PATH}/answer", answer),
+        Endpoint("POST", f"{RUN_PATH}/answer", send_callback),
         Endpoint("GET", RETRY_PATH, confirm_all),
         Endpoint("POST", RETRY_PATH, retry_all),
     ]
 
 
-def _value(text: str) -> Any:
-    """Return what somebody typed as JSON, or else as a text."""
+def _parse_input(text: str) -> Any:
+    """Parse user input as JSON, or else return it as a string."""
     try:
         return json.loads(text or "null")
     except ValueError:
@@ -249,84 +272,84 @@ def _line(line: dict[str, Any]) -> LogLine:
 async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
     """Return the last lines of a Job's log; none for other runs."""
     lines = await latest_lines(automation, run) if run.kind == JOB else []
-    return [line_of(run.function, line) for line in lines[-_JOB_LINES:]]
+    return [to_log_line(run.function, line) for line in lines[-_JOB_LINES:]]
 
 
-async def runs_of(
+async def load_runs(
     automation: Automation, request: Request, function: FunctionId
 ) -> tuple[list[dict[str, Any]], str]:
-    """Return a function's runs, the latest first, or the reason why they are not known. Raises nothing."""
+    """Return a function's runs, newest first, or the reason why they are unknown. Never raises."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
         page = await automation.runs.list(query)
     except PlatformError as error:
         return [], f"Unavailable: {error.message}"
-    return await DataAccess.of(automation, request).describe_runs(page.runs, SHOWN), ""
+    return await DataAccess.for_request(automation, request).describe_runs(page.runs, MAX_RECENT_RUNS), ""
 
 
 @dataclass
-class Report:
-    """What came of failed calls that were sent again."""
+class RetryReport:
+    """The result of retrying failed invocations."""
 
     sent: int = 0
     failures: list[tuple[Mapping[str, Any], str]] = field(default_factory=list)
     """Those that failed again or could not be sent, with the error."""
     left: int = 0
-    """Those that were not tried."""
+    """Number that were not attempted."""
     stopped: str = ""
-    """Why not, if it was not for want of time."""
+    """The reason for stopping, unless it was the time limit."""
 
 
-async def failed_calls(
+async def find_failed_invocations(
     automation: Automation, request: Request, function: FunctionId, before: int, like: str = ""
 ) -> Sequence[Run]:
-    """Return a function's latest failed calls until a time in milliseconds, the oldest first.
+    """Return a function's latest failed invocations up to a time in milliseconds, oldest first.
 
-    Jobs take long, and a durable run that is repeated still has failed: neither is among them. `like` is the
-    id of a run: then only those with its error are returned.
+    Jobs are excluded because they take long, and durable runs because a retried one stays failed. If `like`
+    is a run ID, only invocations with that run's error are returned.
     """
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id, limit=MAX_LIMIT)
-    found = list[Run]()
-    for _ in range(SEARCHED // MAX_LIMIT):
+    runs = list[Run]()
+    for _ in range(MAX_SEARCHED // MAX_LIMIT):
         page = await automation.runs.list(query)
-        found += [
+        runs += [
             run
             for run in page.runs
             if (run.kind, run.state) == (CALL, FAILED) and milliseconds(run.ended_at) <= before
         ]
-        if len(found) >= MOST or not page.after:
+        if len(runs) >= MAX_RETRIED or not page.after:
             break
         query = replace(query, after=page.after)
-    found = await DataAccess.of(automation, request).runs(found)
+    runs = await DataAccess.for_request(automation, request).runs(runs)
     if like:
-        groups = group_failures(run.as_json() for run in found)
-        same = {one["id"] for group in groups for one in group.runs if group.has(like)}
-        found = [run for run in found if run.id in same]
-    return found[:MOST][::-1]
+        groups = group_failures(run.as_json() for run in runs)
+        matching_ids = {member["id"] for group in groups for member in group.runs if group.has(like)}
+        runs = [run for run in runs if run.id in matching_ids]
+    return runs[:MAX_RETRIED][::-1]
 
 
-async def send_all(console: Console, request: Request, runs: Sequence[Run]) -> Report:
-    """Send the events of runs again, a few at a time."""
-    report, end = Report(), time.monotonic() + RETRY_SECONDS
-    # Runs without an event are looked for among the dead letters, which are open to one reader at a time.
-    turns = {True: asyncio.Semaphore(AT_ONCE), False: asyncio.Semaphore(1)}
+async def retry_runs(console: Console, request: Request, runs: Sequence[Run]) -> RetryReport:
+    """Retry runs, a few at a time."""
+    report, deadline = RetryReport(), time.monotonic() + RETRY_SECONDS
+    # Runs without a stored event are searched in the dead-letter queue, which allows one reader at a time.
+    limits = {True: asyncio.Semaphore(RETRY_CONCURRENCY), False: asyncio.Semaphore(1)}
 
     async def send(run: Run) -> None:
-        async with turns[run.has_event]:
-            if report.stopped or time.monotonic() > end:
+        async with limits[run.has_event]:
+            if report.stopped or time.monotonic() > deadline:
                 report.left += 1
                 return
             context = replace(request.state.context, log={})
             try:
-                told = await send_again(console, request, run, context)
+                result = await retry_run(console, request, run, context)
             except PlatformError as error:
                 report.failures.append((run.as_json(), error.message))
                 if not isinstance(error, StateConflict):
                     report.stopped = error.message
                 return
             report.sent += 1
-            if told["status"] == "failed":
-                message = (told["result"].get("error") or {}).get("message", "")
+            if result["status"] == "failed":
+                message = (result["result"].get("error") or {}).get("message", "")
                 report.failures.append((run.as_json(), message))
 
     await asyncio.gather(*map(send, runs))

@@ -7,18 +7,18 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from service.console_pages.responses import Console, form, redirect_to
+from service.console_pages.responses import Console, redirect_to, sign_in_form
 from service.errors import AccessDenied, Unauthorized
 from service.rate_limits import ReadRate
 from service.routing import Endpoint
-from service.sessions import COOKIE, SECONDS, Sessions, require_own_page
+from service.sessions import COOKIE, SESSION_SECONDS, Sessions, require_same_origin
 from service.tokens import READ
 
 SIGN_IN: Final = "/console/sign-in"
 SIGN_OUT: Final = "/console/sign-out"
 HOME: Final = "/console"
 
-_OURS: Final = re.compile(r"/console([/?][\x21-\x7e]*)?")
+_REDIRECT_TARGET: Final = re.compile(r"/console([/?][\x21-\x7e]*)?")
 """Allowed targets of the redirect after sign-in."""
 
 
@@ -33,38 +33,40 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
         return True
 
     async def arrive(request: Request) -> Response:
-        """Redirect to the wanted page; a browser that arrives without the new cookie has not kept it."""
-        address = _address(request.query_params.get("next", HOME))
+        """Redirect to the requested page. A browser without the new cookie has not stored it."""
+        address = _safe_redirect(request.query_params.get("next", HOME))
         if not is_signed_in(request):
             problem = "Your browser did not store the session cookie. Use HTTPS and allow cookies."
-            return form(request, address, problem=problem if "next" in request.query_params else "")
+            return sign_in_form(request, address, problem=problem if "next" in request.query_params else "")
         return redirect_to(address)
 
     async def sign_in(request: Request) -> Response:
-        require_own_page(request.headers)
-        given = await console.form(request)
-        address = _address(given.get("next", HOME))
-        ticket = given.get("ticket")
+        require_same_origin(request.headers)
+        fields = await console.form(request)
+        address = _safe_redirect(fields.get("next", HOME))
+        ticket = fields.get("ticket")
         try:
-            value = sessions.redeem(ticket) if ticket else sessions.begin(given.get("token", ""))
+            value = sessions.redeem(ticket) if ticket else sessions.create(fields.get("token", ""))
         except (Unauthorized, AccessDenied) as error:
             if ticket and is_signed_in(request):  # a second click on the link
                 return redirect_to(address)
             request.state.context.add_error(error)
-            return form(request, address, problem=error.message, status=error.status)
-        rate.admit()  # as everywhere after the token, or strangers would use up the readers' rate
-        answer = redirect_to(f"{SIGN_IN}?{urllib.parse.urlencode({'next': address})}")
-        answer.set_cookie(COOKIE, value, max_age=SECONDS, secure=True, httponly=True, samesite="lax")
-        return answer
+            return sign_in_form(request, address, problem=error.message, status=error.status)
+        rate.admit()  # Checked after the token, so that anonymous clients cannot exhaust the rate limit.
+        response = redirect_to(f"{SIGN_IN}?{urllib.parse.urlencode({'next': address})}")
+        response.set_cookie(
+            COOKIE, value, max_age=SESSION_SECONDS, secure=True, httponly=True, samesite="lax"
+        )
+        return response
 
     async def sign_out(request: Request) -> Response:
-        require_own_page(request.headers)
-        answer = redirect_to(HOME)
-        answer.delete_cookie(COOKIE, secure=True, httponly=True, samesite="lax")
-        return answer
+        require_same_origin(request.headers)
+        response = redirect_to(HOME)
+        response.delete_cookie(COOKIE, secure=True, httponly=True, samesite="lax")
+        return response
 
     async def home(request: Request) -> Response:
-        """Lead those who type the service's address only."""
+        """Redirect the root URL to the console."""
         return redirect_to(HOME)
 
     return [
@@ -75,5 +77,5 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
     ]
 
 
-def _address(text: str) -> str:
-    return text if _OURS.fullmatch(text) else HOME
+def _safe_redirect(text: str) -> str:
+    return text if _REDIRECT_TARGET.fullmatch(text) else HOME

@@ -27,11 +27,11 @@ from automation.consumer import (
 from automation.dead_letters.letters import parse_dead_letter
 from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, ReconnectingConnection
 from service.consumer.settings import Settings, read
-from service.doors import CONSUMER
+from service.doors import CONSUMER_ROUTES
 from service.health import Health
-from service.middleware import RequestMetrics, application
+from service.middleware import RequestMetrics, create_application
 from service.request_body import ByteBudget
-from service.routing import Endpoint, routes
+from service.routing import Endpoint, build_routes
 from service.server import run
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
@@ -43,10 +43,10 @@ class Metrics(RequestMetrics):
 
     def __init__(self) -> None:
         super().__init__()
-        receivers, ends = (SERVICE, FUNCTION), (DELIVERED, DEAD_LETTERED)
+        receivers, outcomes = (SERVICE, FUNCTION), (DELIVERED, DEAD_LETTERED)
         text = "Events from RabbitMQ that were delivered, dead-lettered or dropped, by subscriber."
         self.deliveries = self._counter(
-            "knative_lambda_deliveries_total", text, receiver=receivers, outcome=ends
+            "knative_lambda_deliveries_total", text, receiver=receivers, outcome=outcomes
         )
         self.deliveries.labels(NO_RECEIVER, DROPPED)
         text = "Deliveries that failed and were retried."
@@ -61,7 +61,7 @@ class Metrics(RequestMetrics):
             self.seconds.labels(receiver).observe(seconds)
 
     def count_retry(self, receiver: str) -> None:
-        """Count a delivery that failed and will be repeated."""
+        """Count a delivery that failed and will be retried."""
         self.retries.labels(receiver).inc()
 
 
@@ -86,8 +86,8 @@ def create_app(settings: Settings) -> Starlette:
             else "not consuming events from RabbitMQ; see the log for the reason"
         }
 
-    async def take(request: Request) -> Response:
-        """Answer 202 once the event is in RabbitMQ. The body is empty, because one would be a reply event."""
+    async def publish(request: Request) -> Response:
+        """Return 202 once the event is in RabbitMQ. A body would be treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
             event = await long_messages.run(len(body), parse_dead_letter, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
@@ -105,8 +105,8 @@ def create_app(settings: Settings) -> Starlette:
             await ingress.close()
 
     health = Health(check)
-    endpoints = [Endpoint("POST", "/", take), *health.endpoints(metrics.scrape)]
-    return application(routes(CONSUMER, endpoints), metrics, health, lifespan)
+    endpoints = [Endpoint("POST", "/", publish), *health.endpoints(metrics.scrape)]
+    return create_application(build_routes(CONSUMER_ROUTES, endpoints), metrics, health, lifespan)
 
 
 if __name__ == "__main__":

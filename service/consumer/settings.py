@@ -27,7 +27,7 @@ class Settings(ProgramSettings):
 
 
 def read(environ: Mapping[str, str]) -> Settings:
-    """Return the settings. Raises SettingsError with every mistake."""
+    """Return the settings. Raises SettingsError with all errors."""
     variables = Variables(environ)
     environment = variables.text("ENVIRONMENT", LABEL) or "dev"
     log_level = variables.log_level()

@@ -1,4 +1,4 @@
-"""The dead letter service: stores what is posted to `/`, replays it by a schedule, and serves the API."""
+"""The dead-letter application: stores events posted to `/`, replays them, and serves the API."""
 
 import asyncio
 import contextlib
@@ -31,12 +31,12 @@ from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
 from service.dead_letters import rest
 from service.dead_letters.settings import Settings
-from service.doors import DEAD_LETTERS
+from service.doors import DEAD_LETTER_ROUTES
 from service.health import Health
 from service.logs import fields
-from service.middleware import RequestMetrics, application
+from service.middleware import RequestMetrics, create_application
 from service.request_body import ByteBudget
-from service.routing import Endpoint, routes
+from service.routing import Endpoint, build_routes
 from service.sessions import Sessions
 from service.tokens import Tokens
 
@@ -44,7 +44,7 @@ AGE_BUCKETS: Final = (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600, 7 * 24 
 """Seconds; up to a week, after which dead letters expire."""
 
 
-PASSES: Final = ("done", "held_back", "taken", "failed")
+REPLAY_OUTCOMES: Final = ("done", "held_back", "taken", "failed")
 """Outcomes of a scheduled replay: completed; stopped by back-pressure; done by another process; error."""
 
 
@@ -53,10 +53,10 @@ READY_TIMEOUT_SECONDS: Final = 2.5
 
 logger = logging.getLogger(__name__)
 
-FIRST_WAIT_SECONDS: Final = 0.2
-LONGEST_WAIT_SECONDS: Final = 3.0
-DEPTH_SECONDS: Final = 2.0
-"""Far below the timeout of a scrape: this program is not to look dead while RabbitMQ is away."""
+INITIAL_BACKOFF_SECONDS: Final = 0.2
+MAX_BACKOFF_SECONDS: Final = 3.0
+DEPTH_TIMEOUT_SECONDS: Final = 2.0
+"""Well below the scrape timeout, so that this service does not look down while RabbitMQ is."""
 
 
 class Metrics(RequestMetrics):
@@ -84,7 +84,7 @@ class Metrics(RequestMetrics):
         }
         self.replays = self._counter("dlq_replay_total", "Attempts to replay a dead letter.")
         self.purged = self._counter("dlq_purged_total", "Dead letters purged on request.")
-        self.passes = self._counter("dlq_replay_passes_total", "Scheduled replays.", outcome=PASSES)
+        self.passes = self._counter("dlq_replay_passes_total", "Scheduled replays.", outcome=REPLAY_OUTCOMES)
 
     def count_replay(self, category: str, outcome: str) -> None:
         """Count an attempt to replay a dead letter: `success` or `failure`."""
@@ -103,29 +103,31 @@ def create_app(settings: Settings) -> Starlette:
     health = Health(lambda: _readiness(letters))
     manager = DeadLetterManager(sessions, settings.rules, metrics)
 
-    async def take(request: Request) -> Response:
-        """Answer 202 once the event is stored. The body is empty, because one would be a reply event."""
+    async def store(request: Request) -> Response:
+        """Return 202 once the event is stored. A body would be treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
-            # Parsed in this process: the container has no memory for a second one, as the service has.
-            letter = extract_rejected_event(
+            # Parsed in this process, because the container has no memory for a worker process.
+            dead_letter = extract_rejected_event(
                 parse_dead_letter(request.headers.items(), body), request.headers.get("host", "")
             )
-            request.state.context.describe_unread(letter.attributes)
-            now, most = datetime.datetime.now(datetime.UTC), settings.rules.most_replays
-            message = to_stored_message(letter, retries=settings.retries, most_replays=most, now=now)
-            await _put(letters, message, settings.patience_seconds)
-        if letter.replays >= most:
+            request.state.context.describe_unread(dead_letter.attributes)
+            now, max_replays = datetime.datetime.now(datetime.UTC), settings.rules.most_replays
+            message = to_stored_message(
+                dead_letter, retries=settings.retries, most_replays=max_replays, now=now
+            )
+            await _put_with_retries(letters, message, settings.patience_seconds)
+        if dead_letter.replays >= max_replays:
             metrics.poison.inc()
-        metrics.letters.labels(letter.reason).inc()
-        metrics.causes.labels(letter.cause).inc()
-        if (age := letter.age_seconds(now)) is not None:
+        metrics.letters.labels(dead_letter.reason).inc()
+        metrics.causes.labels(dead_letter.cause).inc()
+        if (age := dead_letter.age_seconds(now)) is not None:
             metrics.age.observe(age)
         return Response(status_code=202)
 
     async def scrape(request: Request) -> Response:
         waiting = poison = math.nan
         with contextlib.suppress(DependencyUnavailable, TimeoutError):
-            async with asyncio.timeout(DEPTH_SECONDS):
+            async with asyncio.timeout(DEPTH_TIMEOUT_SECONDS):
                 waiting, poison = await letters.depth(), await letters.poison_depth()
         metrics.depth.set(waiting)
         metrics.poison_depth.set(poison)
@@ -133,17 +135,17 @@ def create_app(settings: Settings) -> Starlette:
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:
-        running = asyncio.create_task(replay_regularly(manager, metrics, settings.replay_seconds))
+        running = asyncio.create_task(run_replay_schedule(manager, metrics, settings.replay_seconds))
         try:
             yield
         finally:
-            running.cancel()  # which loses no dead letters
+            running.cancel()  # Cancelling loses no dead letters.
             await asyncio.gather(running, return_exceptions=True)
             await letters.close()
 
-    endpoints = [Endpoint("POST", "/", take), *health.endpoints(scrape), *rest.endpoints(manager)]
-    admit = rest.admitting(Sessions(Tokens(http.api_tokens_file), time.time))
-    return application(routes(DEAD_LETTERS, endpoints, admit), metrics, health, lifespan)
+    endpoints = [Endpoint("POST", "/", store), *health.endpoints(scrape), *rest.endpoints(manager)]
+    admit = rest.create_authenticator(Sessions(Tokens(http.api_tokens_file), time.time))
+    return create_application(build_routes(DEAD_LETTER_ROUTES, endpoints, admit), metrics, health, lifespan)
 
 
 def _stores(settings: Settings) -> tuple[DeadLetterStore, QueueSessions]:
@@ -166,28 +168,28 @@ async def _readiness(letters: DeadLetterStore) -> dict[str, str]:
     return {"rabbitmq": "ok"}
 
 
-async def _put(letters: DeadLetterStore, message: Message, patience_seconds: float) -> None:
-    """Store a letter. Raises LettersFull or LettersUnavailable at last: its sender then delivers it again."""
-    deadline, wait = time.monotonic() + patience_seconds, FIRST_WAIT_SECONDS
+async def _put_with_retries(letters: DeadLetterStore, message: Message, retry_seconds: float) -> None:
+    """Store a dead letter. After `retry_seconds` the error is raised, and the sender redelivers."""
+    deadline, delay = time.monotonic() + retry_seconds, INITIAL_BACKOFF_SECONDS
     while True:
         try:
             return await letters.put(message)
         except (DeadLetterQueueFull, DeadLetterStoreUnavailable):
-            if time.monotonic() + wait > deadline:
+            if time.monotonic() + delay > deadline:
                 raise
-        await asyncio.sleep(wait)
-        wait = min(2 * wait, LONGEST_WAIT_SECONDS)
+        await asyncio.sleep(delay)
+        delay = min(2 * delay, MAX_BACKOFF_SECONDS)
 
 
-async def replay_regularly(manager: DeadLetterManager, metrics: Metrics, every_seconds: float) -> None:
-    """Replay until cancelled, or never for 0 seconds; of several processes, the first one does it."""
-    while every_seconds:
-        await asyncio.sleep(every_seconds)
-        metrics.passes.labels(await _pass(manager)).inc()
+async def run_replay_schedule(manager: DeadLetterManager, metrics: Metrics, interval_seconds: float) -> None:
+    """Replay periodically until cancelled. 0 disables it. Only one process replays at a time."""
+    while interval_seconds:
+        await asyncio.sleep(interval_seconds)
+        metrics.passes.labels(await _run_scheduled_replay(manager)).inc()
 
 
-async def _pass(manager: DeadLetterManager) -> str:
-    """Return the outcome of a scheduled replay; errors are logged, and the next one tries again."""
+async def _run_scheduled_replay(manager: DeadLetterManager) -> str:
+    """Run a scheduled replay and return its outcome. Errors are logged, and the next run retries."""
     try:
         report = await manager.replay_due()
     except QueueInUse:
@@ -199,6 +201,6 @@ async def _pass(manager: DeadLetterManager) -> str:
         logger.exception("replay failed with an unexpected error")
         return "failed"
     if report.replayed or report.failed or report.stopped:
-        numbers = {"replayed": len(report.replayed), "failed": len(report.failed)}
-        logger.info("replayed dead letters", extra=fields(**numbers, stopped=report.stopped))
+        counts = {"replayed": len(report.replayed), "failed": len(report.failed)}
+        logger.info("replayed dead letters", extra=fields(**counts, stopped=report.stopped))
     return "held_back" if report.stopped else "done"

@@ -14,7 +14,7 @@ from automation.dead_letters.replays import ReplayPolicy
 from service.http_settings import ProgramSettings, read_http
 from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 
-MAX_PATIENCE_SECONDS: Final = 25.0
+MAX_STORE_RETRY_SECONDS: Final = 25.0
 """How long storing an event is retried before its sender gets an error.
 
 Below a delivery's timeout of 30 seconds. eventing-rabbitmq's dispatcher drops a dead letter after six
@@ -22,7 +22,10 @@ attempts. Immediate errors would use these up in half a minute, late ones in thr
 """
 
 MAX_BODY_BYTES: Final = 10 * 1024 * 1024 + 64 * 1024
-"""A function's longest request, plus event attributes. Longer events would be lost, so no limit is higher."""
+"""A function's largest request, plus event attributes.
+
+A larger event would be lost, so no other limit is higher.
+"""
 
 IN_FLIGHT_BYTES: Final = 16 * 1024 * 1024
 """An event takes up to four times its size: 64 MiB of the container's 128; the process itself takes 40."""
@@ -33,7 +36,7 @@ class Settings(ProgramSettings):
     """The settings of the process; see the variables above."""
 
     folder: FolderSettings | None
-    """Where dead letters are files; None: they are in RabbitMQ."""
+    """The folder for file-based storage. None: dead letters are in RabbitMQ."""
     rabbitmq: RabbitmqSettings | None
     rules: ReplayPolicy
     replay_seconds: float
@@ -43,7 +46,7 @@ class Settings(ProgramSettings):
 
 
 def read(environ: Mapping[str, str]) -> Settings:
-    """Return the settings. Raises SettingsError with every mistake."""
+    """Return the settings. Raises SettingsError with all errors."""
     variables = Variables(environ)
     environment = variables.text("ENVIRONMENT", LABEL) or "dev"
     settings = Settings(
@@ -54,7 +57,7 @@ def read(environ: Mapping[str, str]) -> Settings:
         rabbitmq=None if folder else _rabbitmq(variables),
         replay_seconds=variables.seconds("REPLAY_INTERVAL_SECONDS", 0, minimum=0),
         retries=variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=1000),
-        patience_seconds=variables.seconds("PATIENCE_SECONDS", MAX_PATIENCE_SECONDS, minimum=0),
+        patience_seconds=variables.seconds("PATIENCE_SECONDS", MAX_STORE_RETRY_SECONDS, minimum=0),
         in_flight_bytes=variables.integer("IN_FLIGHT_BYTES", IN_FLIGHT_BYTES, minimum=1024, maximum=1024**3),
     )
     variables.check()

@@ -1,4 +1,4 @@
-"""Endpoints of builds: their list, cancellation, retry and log; attestations, SBOMs, and provenance."""
+"""Endpoints to list, cancel and retry builds, and to read their logs, SBOMs and provenance."""
 
 import datetime
 import time
@@ -18,69 +18,79 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, Syntax
 from automation.events.types import NEWER
 from automation.provenance import PAYLOAD_TYPE, digest_hex
-from service.cloudevents import Received, answer_body, parse_received
+from service.cloudevents import Received, parse_received, reply_body
 from service.errors import NotFound, StateConflict
-from service.parts import Service
+from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.rest import parameters
-from service.rest.logs import END, EVENTS, LogResponse, event, form_of, last_of
-from service.rest.parameters import function_of, problems_of, revision_of
+from service.rest.logs import (
+    END,
+    EVENTS,
+    LogResponse,
+    format_event,
+    negotiate_content_type,
+    parse_last_event_id,
+)
+from service.rest.parameters import function_from_path, parameter_errors, revision_from_path
 from service.routing import Endpoint
 
-_LONG: Final = frozenset({"logs_preview", "pod_events", "scan"})
+_LARGE_FIELDS: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": NAME,
     "parser_id": NAME,
     "status": Syntax(", ".join(STATUSES), STATUSES.__contains__),
     "correlation_id": parameters.CORRELATION_ID,
-    "limit": parameters.up_to(MAX_LIMIT),
+    "limit": parameters.integer_range(MAX_LIMIT),
 }
 
-_DIGITS: Final = 12
+_MAX_EVENT_ID_DIGITS: Final = 12
 
 _DIGEST: Final = Syntax(
     "64 hex digits, with an optional `sha256:` prefix", lambda text: digest_hex(text) is not None
 )
-_SEARCH: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
+_SEARCH_PARAMETERS: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
 
 
-def endpoints(service: Service) -> list[Endpoint]:
+def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
     automation = service.automation
 
-    async def builds(request: Request) -> Response:
+    async def list_builds(request: Request) -> Response:
         began = time.monotonic()
-        given: dict[str, Any] = parameters.checked(request.query_params, _PARAMETERS)
-        query = Query(**given | {"limit": int(given.get("limit", DEFAULT_LIMIT))})
-        found = await automation.builds.list(query)
+        filters: dict[str, Any] = parameters.validate(request.query_params, _PARAMETERS)
+        query = Query(**filters | {"limit": int(filters.get("limit", DEFAULT_LIMIT))})
+        builds = await automation.builds.list(query)
         return JSONResponse(
             {
                 "success": True,
-                "builds": [_shown(build) for build in found],
-                "count": len(found),
+                "builds": [_summarize(build) for build in builds],
+                "count": len(builds),
                 "limit": query.limit,
                 "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
                 "duration": round(time.monotonic() - began, 6),
             }
         )
 
-    async def one(request: Request) -> Response:
-        return JSONResponse(vars(await the_build(automation, request, preview=True)))
+    async def get_build(request: Request) -> Response:
+        return JSONResponse(vars(await get_requested_build(automation, request, preview=True)))
 
     async def cancel(request: Request) -> Response:
-        build = await the_build(automation, request)
+        build = await get_requested_build(automation, request)
         if not build.ended:
-            # The id depends on the build only: a repeated request is recognised as a duplicate.
-            reply = await _command(
+            # The ID depends only on the build, so a repeated request is recognised as a duplicate.
+            reply = await _send_command(
                 service, request, "cancel", f"{build.job_name}/cancel", build, build_id=build.build_id
             )
-            if reply["status"] != "skipped" or (await the_build(automation, request)).reason == "cancelled":
+            if (
+                reply["status"] != "skipped"
+                or (await get_requested_build(automation, request)).reason == "cancelled"
+            ):
                 return JSONResponse(reply)
         raise StateConflict(f"cannot cancel build {build.build_id}: it has already finished")
 
     async def retry(request: Request) -> Response:
-        build = await the_build(automation, request)
+        build = await get_requested_build(automation, request)
         if not build.ended:
             raise StateConflict(
                 f"build {build.build_id} is {build.status}; cancel it or wait until it finishes"
@@ -88,72 +98,80 @@ def endpoints(service: Service) -> list[Endpoint]:
         latest = await automation.builds.latest(build.function)
         if latest is None or latest.job_name != build.job_name:
             raise StateConflict(f"{build.function} has a newer build; only the latest one can be retried")
-        reply = await _command(service, request, "retry", str(uuid.uuid4()), build)
+        reply = await _send_command(service, request, "retry", str(uuid.uuid4()), build)
         return JSONResponse(reply, status_code=200 if reply["status"] == "skipped" else 202)
 
     async def logs(request: Request) -> Response:
-        form = form_of(request)
-        after, complete = last_of(request, _DIGITS)
-        build = await the_build(automation, request)
+        content_type = negotiate_content_type(request)
+        after, complete = parse_last_event_id(request, _MAX_EVENT_ID_DIGITS)
+        build = await get_requested_build(automation, request)
         if complete:
             return Response(status_code=204)
         if request.method == "HEAD":
-            return Response(media_type=form)
+            return Response(media_type=content_type)
         log = automation.builds.log(build, after=after)
-        return LogResponse(log, form, _events if form == EVENTS else _text, service.health)
+        return LogResponse(
+            log, content_type, _format_events if content_type == EVENTS else _format_text, service.health
+        )
 
-    async def revision(request: Request) -> Response:
-        found = await automation.provenance.of_revision(function_of(request), revision_of(request))
-        if found is None:
+    async def revision_provenance(request: Request) -> Response:
+        provenance = await automation.provenance.of_revision(
+            function_from_path(request), revision_from_path(request)
+        )
+        if provenance is None:
             raise NotFound("revision not found, or it has expired; GET /provenance finds older revisions")
-        return JSONResponse(dict(found))
+        return JSONResponse(dict(provenance))
 
     async def search(request: Request) -> Response:
-        name, value = _asked(request.query_params)
+        name, value = _parse_search(request.query_params)
         evidence = automation.provenance
-        found = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
-        return JSONResponse({"revisions": [dict(chain) for chain in found], "count": len(found)})
+        chains = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
+        return JSONResponse({"revisions": [dict(chain) for chain in chains], "count": len(chains)})
 
     async def attestation(request: Request) -> Response:
-        build = await the_build(automation, request)
-        found = await automation.provenance.attestation(build)
-        if found is None:
+        build = await get_requested_build(automation, request)
+        content = await automation.provenance.attestation(build)
+        if content is None:
             raise NotFound(
                 f"build {build.build_id} has no attestation: its image does not exist or has no digest"
             )
-        return Response(found, media_type=_media_type(found))
+        return Response(content, media_type=_media_type(content))
 
     async def sbom(request: Request) -> Response:
-        build = await the_build(automation, request)
-        found = await automation.provenance.sbom(build)
-        if found is None:
+        build = await get_requested_build(automation, request)
+        content = await automation.provenance.sbom(build)
+        if content is None:
             raise NotFound(f"build {build.build_id} has no SBOM: its image was not scanned")
-        return Response(found, media_type="application/vnd.cyclonedx+json")
+        return Response(content, media_type="application/vnd.cyclonedx+json")
 
     return [
-        Endpoint("GET", "/builds", builds),
-        Endpoint("GET", "/builds/{build_id}", one),
+        Endpoint("GET", "/builds", list_builds),
+        Endpoint("GET", "/builds/{build_id}", get_build),
         Endpoint("POST", "/builds/{build_id}/cancel", cancel),
         Endpoint("POST", "/builds/{build_id}/retry", retry),
         Endpoint("GET", "/builds/{build_id}/logs", logs),
-        Endpoint("GET", "/functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance", revision),
+        Endpoint(
+            "GET",
+            "/functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance",
+            revision_provenance,
+        ),
         Endpoint("GET", "/provenance", search),
         Endpoint("GET", "/builds/{build_id}/attestation", attestation),
         Endpoint("GET", "/builds/{build_id}/sbom", sbom),
     ]
 
 
-async def the_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
-    """Return the build of the path. Raises NotFound, DependencyUnavailable or Saturated."""
+async def get_requested_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
+    """Return the build in the path. Raises NotFound, DependencyUnavailable or Saturated."""
     build_id = request.path_params["build_id"]
-    found = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
-    if found is None:
+    build = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
+    if build is None:
         raise NotFound("build not found, or it has expired; GET /builds lists all builds")
-    return found
+    return build
 
 
-async def _command(
-    service: Service, request: Request, kind: str, event_id: str, build: Entry, **data: str
+async def _send_command(
+    service: ServiceDependencies, request: Request, kind: str, event_id: str, build: Entry, **data: str
 ) -> dict[str, Any]:
     """Process an event as if a client had sent it, and return the body of the reply."""
     attributes = {
@@ -166,23 +184,23 @@ async def _command(
     ids = {"third_party_id": build.third_party_id, "parser_id": build.parser_id}
     context = request.state.context
     incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
-    sent, reply = await service.cloud_events.carry_out(incoming, context)
-    return answer_body(sent.meta, reply, context.trace_id)
+    command, reply = await service.cloud_events.process(incoming, context)
+    return reply_body(command.meta, reply, context.trace_id)
 
 
-def _shown(build: Entry) -> dict[str, Any]:
-    """Return a build as lists show it, without its long fields."""
-    return {name: value for name, value in vars(build).items() if name not in _LONG}
+def _summarize(build: Entry) -> dict[str, Any]:
+    """Return a build without its large fields, for lists."""
+    return {name: value for name, value in vars(build).items() if name not in _LARGE_FIELDS}
 
 
-def _events(piece: LogChunk) -> str:
-    lines = "".join(f"id: {line.number}\ndata: {line.text}\n\n" for line in piece.lines)
-    lines += event("waits", {"why": piece.waits}) if piece.waits else ""
-    return lines + (event(END, _outcome(piece.ended), END) if piece.ended else "")
+def _format_events(chunk: LogChunk) -> str:
+    lines = "".join(f"id: {line.number}\ndata: {line.text}\n\n" for line in chunk.lines)
+    lines += format_event("waits", {"why": chunk.waits}) if chunk.waits else ""
+    return lines + (format_event(END, _outcome(chunk.ended), END) if chunk.ended else "")
 
 
-def _text(piece: LogChunk) -> str:
-    return "".join(f"{line.text}\n" for line in piece.lines)
+def _format_text(chunk: LogChunk) -> str:
+    return "".join(f"{line.text}\n" for line in chunk.lines)
 
 
 def _outcome(build: Entry) -> dict[str, object]:
@@ -196,11 +214,11 @@ def _media_type(attestation: bytes) -> str:
     return "application/vnd.dsse.envelope.v1+json" if signed else PAYLOAD_TYPE
 
 
-def _asked(asked: QueryParams) -> tuple[str, str]:
+def _parse_search(query: QueryParams) -> tuple[str, str]:
     """Return the only parameter of the query. Raises InvalidEvent with every problem."""
-    pairs = asked.multi_items()
-    unknown_first = sorted(pairs, key=lambda pair: pair[0] in _SEARCH)
-    problems = [text for pair in unknown_first for text in problems_of(*pair, _SEARCH)]
+    pairs = query.multi_items()
+    unknown_first = sorted(pairs, key=lambda pair: pair[0] in _SEARCH_PARAMETERS)
+    problems = [text for pair in unknown_first for text in parameter_errors(*pair, _SEARCH_PARAMETERS)]
     if len(pairs) != 1 and not problems:
         problems.append("specify exactly one of digest and event")
     if problems:

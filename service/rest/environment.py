@@ -1,4 +1,4 @@
-"""Endpoints that tell of the replica that answers, and how the environment is: RabbitMQ may be away."""
+"""Endpoints for the environment's status and for details of the responding replica."""
 
 import asyncio
 import contextlib
@@ -16,106 +16,115 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.status import Condition, EnvironmentObservations, environment_conditions
 from service import VERSION
-from service.parts import Service
+from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.routing import Endpoint
 
-FRESH_SECONDS: Final = 5.0
-"""How long one look serves all who ask: each sends the Broker an event."""
-PATIENCE_SECONDS: Final = 3.0
-"""How long each part has for its answer: one that hangs is named, and hides none of the others."""
-STARTING_SECONDS: Final = 30.0
-"""How long the program for dead letters may take, which starts together with the service."""
-_DEPTHS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
-_SILENT: Final = f"no response within {PATIENCE_SECONDS:.0f} s"
+CACHE_SECONDS: Final = 5.0
+"""How long a check's result is reused, because each check sends an event to the Broker."""
+CHECK_TIMEOUT_SECONDS: Final = 3.0
+"""Timeout per component, so that one that hangs is reported and does not hide the others."""
+STARTUP_GRACE_SECONDS: Final = 30.0
+"""Startup time allowed for the dead-letter service, which starts together with the control plane."""
+_DEPTH_METRICS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
+_TIMEOUT_MESSAGE: Final = f"no response within {CHECK_TIMEOUT_SECONDS:.0f} s"
 
 _T = TypeVar("_T")
 
 
-class Environment:
-    """Looks at what all functions depend on. For one event loop."""
+class EnvironmentStatus:
+    """Checks the components that all functions depend on. Not thread-safe."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: ServiceDependencies) -> None:
         self._automation = service.automation
         self._health = service.health
-        self._letters = service.letters
+        self._dead_letters = service.letters
         self._began = time.monotonic()
-        self._seen = EnvironmentObservations()
-        self._seen_at = -math.inf
-        self._looking: asyncio.Task[None] | None = None
+        self._latest = EnvironmentObservations()
+        self._checked_at = -math.inf
+        self._running_check: asyncio.Task[None] | None = None
 
     async def conditions(self) -> tuple[Condition, ...]:
-        """Return what is wrong with the environment, the worst first."""
-        if self._looking is None and time.monotonic() - self._seen_at > FRESH_SECONDS:
-            self._looking = asyncio.create_task(self._look())
-        if self._looking:
-            await asyncio.wait([self._looking])  # it goes on for others if this request ends
-        return environment_conditions(self._seen)
+        """Return the environment's conditions, most severe first."""
+        if self._running_check is None and time.monotonic() - self._checked_at > CACHE_SECONDS:
+            self._running_check = asyncio.create_task(self._check())
+        if self._running_check:
+            # The check continues for other requests if this one is cancelled.
+            await asyncio.wait([self._running_check])
+        return environment_conditions(self._latest)
 
-    async def _look(self) -> None:
+    async def _check(self) -> None:
         try:
-            states, broker, triggers, backlog, rabbitmq, (letters, poison) = await asyncio.gather(
-                _in_time(self._health.recent_states(), {}),
-                _in_time(self._automation.probe_broker(), _SILENT),
-                _in_time(self._automation.observations.find_unready_triggers(), []),
-                _in_time(self._automation.observations.backlog(), {}),
-                _in_time(self._rabbitmq(), self._without_letters(_SILENT)),
-                _in_time(self._depths(), (0, 0)),
+            states, broker, triggers, backlog, rabbitmq, (dead_letters, poison) = await asyncio.gather(
+                _with_timeout(self._health.recent_states(), {}),
+                _with_timeout(self._automation.probe_broker(), _TIMEOUT_MESSAGE),
+                _with_timeout(self._automation.observations.find_unready_triggers(), []),
+                _with_timeout(self._automation.observations.backlog(), {}),
+                _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
+                _with_timeout(self._read_depths(), (0, 0)),
             )
-            away = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
-            self._seen = EnvironmentObservations(
-                away=away,
+            unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
+            self._latest = EnvironmentObservations(
+                away=unavailable,
                 broker=broker,
                 unready_triggers=triggers,
                 backlog=backlog,
                 unknown=sorted(map(str, self._automation.health_monitor.unknown)),
                 failing_tasks=list(map(vars, self._automation.task_failures.current())),
-                dead_letters=letters,
+                dead_letters=dead_letters,
                 poison=poison,
             )
-        except PlatformError:  # this replica is at its limit; the next question looks again
+        except PlatformError:  # This replica is saturated. A later request checks again.
             pass
         finally:
-            self._seen_at, self._looking = time.monotonic(), None
+            self._checked_at, self._running_check = time.monotonic(), None
 
-    async def _rabbitmq(self) -> dict[str, str]:
-        """Return the state of RabbitMQ, by the program that keeps dead letters in it."""
-        if not self._letters.are_kept:
+    async def _check_rabbitmq(self) -> dict[str, str]:
+        """Return the state of RabbitMQ, as the dead-letter service reports it."""
+        if not self._dead_letters.is_enabled:
             return {}
         try:
-            return dict(json.loads(await self._letters.probe("/ready"))["dependencies"])
+            return dict(json.loads(await self._dead_letters.probe("/ready"))["dependencies"])
         except (PlatformError, ValueError, KeyError) as error:
-            return self._without_letters(str(error.__cause__ or error))
+            return self._dead_letter_service_down(str(error.__cause__ or error))
 
-    def _without_letters(self, why: str) -> dict[str, str]:
-        return {} if time.monotonic() - self._began < STARTING_SECONDS else {"dead letters": why}
+    def _dead_letter_service_down(self, reason: str) -> dict[str, str]:
+        return {} if time.monotonic() - self._began < STARTUP_GRACE_SECONDS else {"dead letters": reason}
 
-    async def _depths(self) -> tuple[int, ...]:
-        """Return the numbers of dead letters by that program's metrics: a list hides them from others."""
-        found: dict[str, float] = {}
+    async def _read_depths(self) -> tuple[int, ...]:
+        """Return the dead-letter counts from metrics, because listing would hide them from others."""
+        values: dict[str, float] = {}
         with contextlib.suppress(PlatformError, ValueError):
-            families = text_string_to_metric_families((await self._letters.probe("/metrics")).decode())
-            found = {one.name: one.samples[0].value for one in families if one.name in _DEPTHS}
-        return tuple(int(count) if math.isfinite(count := found.get(name, 0)) else 0 for name in _DEPTHS)
+            families = text_string_to_metric_families((await self._dead_letters.probe("/metrics")).decode())
+            values = {
+                family.name: family.samples[0].value for family in families if family.name in _DEPTH_METRICS
+            }
+        return tuple(
+            int(count) if math.isfinite(count := values.get(name, 0)) else 0 for name in _DEPTH_METRICS
+        )
 
 
-def endpoints(service: Service, environment: Environment) -> list[Endpoint]:
+def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
-        return JSONResponse({"conditions": [one.as_json() for one in await environment.conditions()]})
+        return JSONResponse(
+            {"conditions": [condition.as_json() for condition in await environment.conditions()]}
+        )
 
     async def broker(request: Request) -> Response:
-        why = await service.automation.probe_broker()
-        triggers = await _in_time(service.automation.observations.find_unready_triggers(), [])
-        return JSONResponse({"takes_events": not why, "why": why or None, "unready_triggers": triggers})
+        problem = await service.automation.probe_broker()
+        triggers = await _with_timeout(service.automation.observations.find_unready_triggers(), [])
+        return JSONResponse(
+            {"takes_events": not problem, "why": problem or None, "unready_triggers": triggers}
+        )
 
     async def whoami(request: Request) -> Response:
         holder = request.state.holder
         return JSONResponse(
             {
                 "name": holder.name or None,
-                "rights": holder.sorted_rights,
+                "rights": holder.sorted_permissions,
                 "environment": service.settings.environment,
                 "namespace": service.settings.namespace,
                 "version": VERSION,
@@ -123,13 +132,13 @@ def endpoints(service: Service, environment: Environment) -> list[Endpoint]:
         )
 
     async def stats(request: Request) -> Response:
-        numbers = service.automation.stats
+        queue_stats = service.automation.stats
         return JSONResponse(
             {
-                "worker_count": numbers.workers,
-                "queue_size": numbers.queue_depth,
-                "max_queue_size": numbers.limit,
-                "results_count": numbers.active,
+                "worker_count": queue_stats.workers,
+                "queue_size": queue_stats.queue_depth,
+                "max_queue_size": queue_stats.limit,
+                "results_count": queue_stats.active,
                 "is_shutdown": service.health.draining,
                 "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
             }
@@ -143,8 +152,8 @@ def endpoints(service: Service, environment: Environment) -> list[Endpoint]:
     ]
 
 
-async def _in_time(looking: Awaitable[_T], instead: _T) -> _T:
+async def _with_timeout(check: Awaitable[_T], default: _T) -> _T:
     try:
-        return await asyncio.wait_for(looking, PATIENCE_SECONDS)
+        return await asyncio.wait_for(check, CHECK_TIMEOUT_SECONDS)
     except TimeoutError:
-        return instead
+        return default

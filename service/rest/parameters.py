@@ -1,4 +1,4 @@
-"""Reads parameters of requests: those of the query and of lists' pages, function and revision in the path."""
+"""Parses and validates query, pagination and path parameters."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -18,42 +18,44 @@ CORRELATION_ID: Final = Syntax(
 )
 
 MAX_REVISION: Final = 10**9
-_SHOWN: Final = 100
+_MAX_SHOWN_CHARACTERS: Final = 100
 
 
-def up_to(limit: int, least: int = 1) -> Syntax:
+def integer_range(maximum: int, minimum: int = 1) -> Syntax:
     """Return the syntax of an integer within a range."""
     return Syntax(
-        f"an integer from {least} to {limit}",
-        lambda text: text.isascii() and text.isdecimal() and len(text) < 11 and least <= int(text) <= limit,
+        f"an integer from {minimum} to {maximum}",
+        lambda text: (
+            text.isascii() and text.isdecimal() and len(text) < 11 and minimum <= int(text) <= maximum
+        ),
     )
 
 
-def checked(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str, str]:
+def validate(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str, str]:
     """Return the parameters by name. Raises InvalidEvent with every problem."""
     pairs = parameters.multi_items()
     names = [name for name, _ in pairs]
-    problems = [text for name, value in pairs for text in problems_of(name, value, allowed)]
+    problems = [text for name, value in pairs for text in parameter_errors(name, value, allowed)]
     problems += [f"{name}: specified more than once" for name in allowed if names.count(name) > 1]
     if problems:
         raise InvalidEvent(f"invalid query: {'; '.join(problems)}", details=tuple(problems))
     return dict(pairs)
 
 
-def paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit: int) -> dict[str, Any]:
-    """Return the parameters of a list likewise, with its `limit`, and `continue` as `after`."""
-    given = checked(parameters, allowed)
-    after = given.pop("continue", "")
-    return {**given, "after": after, "limit": int(given.get("limit", limit))}
+def validate_paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit: int) -> dict[str, Any]:
+    """Validate a list's parameters, and return them with `limit`, and `continue` as `after`."""
+    values = validate(parameters, allowed)
+    after = values.pop("continue", "")
+    return {**values, "after": after, "limit": int(values.get("limit", limit))}
 
 
-def page(name: str, items: Sequence[Any], after: str) -> JSONResponse:
-    """Answer with a page of a list."""
+def page_response(name: str, items: Sequence[Any], after: str) -> JSONResponse:
+    """Return a response with one page of a list."""
     return JSONResponse({name: list(items), "count": len(items), "continue": after or None})
 
 
-def problems_of(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[str]:
-    """Return what is wrong with one parameter."""
+def parameter_errors(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[str]:
+    """Return the validation errors of one parameter."""
     syntax = allowed.get(name)
     if syntax is None:
         return [f"unknown parameter {format_value(name)}; allowed: {', '.join(allowed)}"]
@@ -62,19 +64,21 @@ def problems_of(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[st
     return [f"{name}: {format_value(value)} is not allowed; allowed: {syntax.allowed}"]
 
 
-_REVISION: Final = up_to(MAX_REVISION)
+_REVISION: Final = integer_range(MAX_REVISION)
 
 
-def function_of(request: Request) -> FunctionId:
+def function_from_path(request: Request) -> FunctionId:
     """Return the function of the path. Raises NotFound."""
     ids = (request.path_params["third_party_id"], request.path_params["parser_id"])
     for name in ids:
         if not NAME.accepts(name):
-            raise NotFound(f"{name[:_SHOWN]!r} is not a valid function name; allowed: {NAME.allowed}")
+            raise NotFound(
+                f"{name[:_MAX_SHOWN_CHARACTERS]!r} is not a valid function name; allowed: {NAME.allowed}"
+            )
     return FunctionId(*ids)
 
 
-def revision_of(request: Request) -> int:
+def revision_from_path(request: Request) -> int:
     """Return the revision number of the path. Raises NotFound."""
     text = request.path_params["revision"]
     if not _REVISION.accepts(text):

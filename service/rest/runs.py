@@ -1,4 +1,4 @@
-"""Endpoints for runs and kept calls: what is known of them, answers to durable ones, and a second try."""
+"""Endpoints to inspect, cancel and retry runs and recorded invocations, and to send callbacks."""
 
 import contextlib
 import datetime
@@ -29,25 +29,25 @@ from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
 from automation.runs.redaction import redact_lines, redact_response, redact_steps
 from service import dead_letter_client
-from service.cloudevents import AS_STRUCTURED, read
+from service.cloudevents import STRUCTURED_HEADERS, read
 from service.data_access import DataAccess
 from service.errors import NotFound, StateConflict
-from service.parts import Service
+from service.parts import ServiceDependencies
 from service.request_body import read_object
 from service.request_context import RequestContext
 from service.responses import JSONResponse
 from service.rest import parameters
-from service.rest.logs import log_of
-from service.rest.parameters import function_of
+from service.rest.logs import log_response
+from service.rest.parameters import function_from_path
 from service.routing import Endpoint
 
 _ID: Final = re.compile(r"[0-9a-f]{6,16}")
-_LINES: Final = 200
-"""Latest log lines that are looked through for the progress of a run."""
-_PATIENCE_SECONDS: Final = 3.0
-_LATE: Final = datetime.timedelta(minutes=1)
+_PROGRESS_LINES: Final = 200
+"""Number of recent log lines that are searched for a run's progress."""
+_LOG_TIMEOUT_SECONDS: Final = 3.0
+_MAX_LOG_DELAY: Final = datetime.timedelta(minutes=1)
 """How long after the end of a run its last lines may come."""
-_PLACE: Final = Syntax(
+_CONTINUE_TOKEN: Final = Syntax(
     "the `continue` token of the previous page",
     lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
 )
@@ -56,139 +56,148 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": NAME,
     "parser_id": NAME,
     "correlation_id": parameters.CORRELATION_ID,
-    "limit": parameters.up_to(MAX_LIMIT),
-    "continue": _PLACE,
+    "limit": parameters.integer_range(MAX_LIMIT),
+    "continue": _CONTINUE_TOKEN,
     "all": _TRUE,
     "slowest": _TRUE,
     "text": Syntax("up to 200 characters", lambda text: 0 < len(text) <= 200),
 }
 
 WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
-_ANSWERS: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
-_EXAMPLE: Final = '{"step": "approval", "result": true}'
-_ENDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
-"""What the record of a run's end has, too, and more of it: the place in the code."""
+_REPLAYS_EXAMPLE: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
+_CALLBACK_EXAMPLE: Final = '{"step": "approval", "result": true}'
+_END_FIELDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
+"""Fields that the record of a run's end also has, with more detail such as the source location."""
 
 _T = TypeVar("_T")
 
 
-def endpoints(service: Service) -> list[Endpoint]:
+def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
     automation = service.automation
 
-    async def runs(request: Request) -> Response:
-        access = DataAccess.of(automation, request)
-        page = await listed(automation, request.query_params, with_data=access.sees_data)
-        return parameters.page("runs", await access.describe_runs(page.runs), page.after)
+    async def list_runs(request: Request) -> Response:
+        access = DataAccess.for_request(automation, request)
+        page = await query_runs(automation, request.query_params, with_data=access.sees_data)
+        return parameters.page_response("runs", await access.describe_runs(page.runs), page.after)
 
-    async def run(request: Request) -> Response:
-        found = await the_run(automation, request)
-        told = await whole(automation, found)
-        letter = await dead_letter_client.letter_of(service.letters, request, found)
-        return JSONResponse({**told, "data": views.data_of(letter)} if letter else told)
+    async def get_run(request: Request) -> Response:
+        run = await get_requested_run(automation, request)
+        details = await run_details(automation, run)
+        dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
+        return JSONResponse({**details, "data": views.data_of(dead_letter)} if dead_letter else details)
 
     async def retry(request: Request) -> Response:
-        found = await the_run(automation, request)
-        return JSONResponse(await send_again(service, request, found))
+        run = await get_requested_run(automation, request)
+        return JSONResponse(await retry_run(service, request, run))
 
     async def cancel(request: Request) -> Response:
-        found = await the_run(automation, request)
-        await stop(automation, found, request.state.holder.name)
-        return JSONResponse({"run_id": found.id, "status": "cancelled", "message": "the run was cancelled"})
+        run = await get_requested_run(automation, request)
+        await cancel_run(automation, run, request.state.holder.name)
+        return JSONResponse({"run_id": run.id, "status": "cancelled", "message": "the run was cancelled"})
 
-    async def answer(request: Request) -> Response:
-        found = await the_run(automation, request)
-        return JSONResponse(await _answered(automation, request, found))
+    async def callback(request: Request) -> Response:
+        run = await get_requested_run(automation, request)
+        return JSONResponse(await _handle_callback(automation, request, run))
 
     async def logs(request: Request) -> Response:
-        found = await the_run(automation, request)
-        return log_of(service, request, found.function, log_query(found))
+        run = await get_requested_run(automation, request)
+        return log_response(service, request, run.function, log_query(run))
 
-    async def waiting(request: Request) -> Response:
-        runs = await automation.durable_runs.open_runs(function_of(request))
-        return JSONResponse({"count": len(runs), "revisions": Counter(one.revision for one in runs)})
+    async def count_waiting(request: Request) -> Response:
+        list_runs = await automation.durable_runs.open_runs(function_from_path(request))
+        return JSONResponse(
+            {"count": len(list_runs), "revisions": Counter(run.revision for run in list_runs)}
+        )
 
     async def check(request: Request) -> Response:
-        return await report_of(request, await automation.durable_checks.check(function_of(request)))
+        return await report_response(
+            request, await automation.durable_checks.check(function_from_path(request))
+        )
 
     async def move(request: Request) -> Response:
         by = request.state.holder.name
-        return await report_of(request, await automation.durable_checks.move(function_of(request), by))
+        return await report_response(
+            request, await automation.durable_checks.move(function_from_path(request), by)
+        )
 
-    async def report_of(request: Request, report: Mapping[str, Any]) -> Response:
-        is_restricted = await DataAccess.of(automation, request).is_restricted(function_of(request))
+    async def report_response(request: Request, report: Mapping[str, Any]) -> Response:
+        is_restricted = await DataAccess.for_request(automation, request).is_restricted(
+            function_from_path(request)
+        )
         return JSONResponse(redact_report(report) if is_restricted else report)
 
-    async def questions(request: Request) -> Response:
-        """For code that is not deployed: whoever has it is asked what it would do."""
-        found = await automation.durable_checks.replay_inputs(function_of(request))
-        if found:  # they hold whole journals, and a replay of redacted ones would give wrong verdicts
-            await DataAccess.of(automation, request).require(function_of(request))
-        return JSONResponse({"questions": found})
+    async def get_replay_requests(request: Request) -> Response:
+        """Return the replay requests that a client runs against undeployed code."""
+        requests = await automation.durable_checks.replay_inputs(function_from_path(request))
+        # They contain complete journals, because replaying redacted ones would give wrong verdicts.
+        if requests:
+            await DataAccess.for_request(automation, request).require(function_from_path(request))
+        return JSONResponse({"questions": requests})
 
-    async def answers(request: Request) -> Response:
-        replays = _replays(await read_object(request, _ANSWERS, MAX_BYTES))
-        return JSONResponse(await automation.durable_checks.judge(function_of(request), replays))
+    async def evaluate_replays(request: Request) -> Response:
+        replays = _parse_replays(await read_object(request, _REPLAYS_EXAMPLE, MAX_BYTES))
+        return JSONResponse(await automation.durable_checks.judge(function_from_path(request), replays))
 
     return [
-        Endpoint("GET", "/runs", runs),
+        Endpoint("GET", "/runs", list_runs),
         Endpoint("POST", "/runs/{run_id}/cancel", cancel),
-        Endpoint("POST", "/runs/{run_id}/answer", answer),
+        Endpoint("POST", "/runs/{run_id}/answer", callback),
         Endpoint("GET", "/runs/{run_id}/logs", logs),
-        Endpoint("GET", "/runs/{run_id}", run),
+        Endpoint("GET", "/runs/{run_id}", get_run),
         Endpoint("POST", "/runs/{run_id}/retry", retry),
-        Endpoint("GET", WAITING_PATH, waiting),
-        Endpoint("GET", f"{WAITING_PATH}/questions", questions),
-        Endpoint("POST", f"{WAITING_PATH}/answers", answers),
+        Endpoint("GET", WAITING_PATH, count_waiting),
+        Endpoint("GET", f"{WAITING_PATH}/questions", get_replay_requests),
+        Endpoint("POST", f"{WAITING_PATH}/answers", evaluate_replays),
         Endpoint("POST", f"{WAITING_PATH}/check", check),
         Endpoint("POST", f"{WAITING_PATH}/move", move),
     ]
 
 
-async def listed(automation: Automation, asked: QueryParams, *, with_data: bool) -> Page:
-    """Return the page that parameters ask for; with any filter it has kept calls. Raises PlatformError."""
-    given = parameters.paged(asked, _PARAMETERS, DEFAULT_LIMIT)
-    every, slowest, text = (given.pop(name, "") for name in ("all", "slowest", "text"))
-    query = Query(**given)
-    if not (every or slowest or text):
+async def query_runs(automation: Automation, query_params: QueryParams, *, with_data: bool) -> Page:
+    """Return a page of runs. With any filter it includes recorded invocations. Raises PlatformError."""
+    values = parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT)
+    include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
+    query = Query(**values)
+    if not (include_all or slowest or text):
         return await automation.runs.list(query)
     return await automation.list_invocations(
         query, RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
     )
 
 
-async def the_run(automation: Automation, request: Request) -> Run:
-    """Return the run whose id, or its beginning, is in the path, as the sender may see it.
+async def get_requested_run(automation: Automation, request: Request) -> Run:
+    """Return the run whose ID or ID prefix is in the path, as the sender may see it.
 
     Raises PlatformError.
     """
     run_id = request.path_params["run_id"]
-    found = None
+    run = None
     if _ID.fullmatch(run_id):
         with_data = request.state.holder.sees_data
-        found = await automation.runs.find(run_id) or await automation.find_invocation(
+        run = await automation.runs.find(run_id) or await automation.find_invocation(
             run_id, with_data=with_data
         )
-    if found is None:
+    if run is None:
         raise NotFound(
             "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
             "/runs lists all runs"
         )
-    (visible,) = await DataAccess.of(automation, request).runs([found])
+    (visible,) = await DataAccess.for_request(automation, request).runs([run])
     return visible
 
 
-async def whole(automation: Automation, run: Run) -> dict[str, Any]:
-    """Return all that is known of a run as JSON, but for data that only its dead letter has."""
+async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
+    """Return a run's details as JSON, except for data that only its dead letter has."""
     if run.kind == DURABLE:
-        return {**run.as_json(whole=True), **await _steps_of(automation, run)}
-    (told,) = await automation.observations.runs([run])
-    more = {"data": await data_of(automation, run), "progress": await progress_of(automation, run)}
-    return {"obstacle": None, **told, **run.as_json(whole=True), "state": told["state"], **more}
+        return {**run.as_json(whole=True), **await _load_steps(automation, run)}
+    (observed,) = await automation.observations.runs([run])
+    extra = {"data": await load_run_data(automation, run), "progress": await load_progress(automation, run)}
+    return {"obstacle": None, **observed, **run.as_json(whole=True), "state": observed["state"], **extra}
 
 
-async def data_of(automation: Automation, run: Run) -> Any:
-    """Return what the handler got, as JSON; None if the event is not kept, or withheld."""
+async def load_run_data(automation: Automation, run: Run) -> Any:
+    """Return the handler's input as JSON; None if the event is not stored or is redacted."""
     if run.is_redacted:
         return None
     message = await automation.runs.event(run.id) if run.has_event else None
@@ -201,20 +210,20 @@ def _payload_of(message: bytes) -> Any:
     return event["data"].get("payload") if isinstance(event, dict) else event
 
 
-async def progress_of(automation: Automation, run: Run) -> dict[str, Any] | None:
-    """Return how far a run as a Job is, if its handler logs that; None for other runs."""
+async def load_progress(automation: Automation, run: Run) -> dict[str, Any] | None:
+    """Return a Job's progress, if its handler logs any; None for other runs."""
     if run.kind != JOB or run.state != RUNNING:
         return None
     return progress(await latest_lines(automation, run))
 
 
 async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
-    """Return the last lines of a run's log, as far as they can be read: its node may be silent."""
+    """Return the last readable lines of a run's log. Its node may be unresponsive."""
     lines = list[PodLine]()
     with contextlib.suppress(PlatformError):
-        query = replace(log_query(run), tail=_LINES)
+        query = replace(log_query(run), tail=_PROGRESS_LINES)
         with contextlib.closing(automation.function_logs.open_runs(run.function, query)) as log:
-            while part := await log.load(_PATIENCE_SECONDS):
+            while part := await log.load(_LOG_TIMEOUT_SECONDS):
                 lines += part.lines
                 if part.ended:
                     break
@@ -222,33 +231,33 @@ async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
 
 
 def log_query(run: Run) -> LogQuery:
-    """Return what selects a run's lines in its function's log: those of its pods, or of its calls."""
+    """Return the query that selects a run's lines, by its pods or by its event."""
     if run.kind == JOB:
         return LogQuery(pods=f"run-{run.id}-")
-    now, over = datetime.datetime.now(datetime.UTC), run.ended_at + _LATE
+    now, log_end = datetime.datetime.now(datetime.UTC), run.ended_at + _MAX_LOG_DELAY
     return LogQuery(
         event=(run.entry.event.source, run.entry.event.id),
         since_seconds=int((now - run.began_at).total_seconds()) + 1,
-        until=0 if run.state == RUNNING else int(over.timestamp() * SECOND),
+        until=0 if run.state == RUNNING else int(log_end.timestamp() * SECOND),
     )
 
 
-async def stop(automation: Automation, run: Run, by: str) -> None:
+async def cancel_run(automation: Automation, run: Run, by: str) -> None:
     """Cancel a run. Raises StateConflict if it has ended."""
     if run.kind == DURABLE and run.state == RUNNING:
-        why = f"cancelled by {by}" if by else "cancelled"
-        await _allowed(automation.durable_runs.stop(run.id, {"ErrorMessage": why}))
+        reason = f"cancelled by {by}" if by else "cancelled"
+        await _conflict_if_rejected(automation.durable_runs.stop(run.id, {"ErrorMessage": reason}))
     elif not await automation.cancel_run(run, by):
         raise StateConflict(f"cannot cancel this run: it is {run.state}")
 
 
-async def send_again(
-    service: Service, request: Request, run: Run, context: RequestContext | None = None
+async def retry_run(
+    service: ServiceDependencies, request: Request, run: Run, context: RequestContext | None = None
 ) -> dict[str, Any]:
-    """Send a run's event again, to the revision that runs now; return what came of it.
+    """Resend a run's event to the current revision, and return the result. Raises PlatformError.
 
-    Its sender's event is kept if the sender waited for the answer; else the broker has it as a dead letter.
-    A request that sends several events has a context for each. Raises PlatformError.
+    The event is stored if the invocation was synchronous. Otherwise it is a dead letter. A request that
+    retries several runs passes a context for each.
     """
     automation = service.automation
     if run.kind == JOB:
@@ -257,7 +266,7 @@ async def send_again(
         await automation.retry_run(run, request.state.holder.name)
         return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
     if run.kind == DURABLE:
-        return await _repeated(automation, request, run)
+        return await _retry_durable(automation, request, run)
     if run.succeeded_first_try:
         raise StateConflict(
             "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
@@ -268,16 +277,18 @@ async def send_again(
             "retry it manually if that attempt also fails"
         )
     message, context = await automation.runs.event(run.id), context or request.state.context
-    # Quick functions fail again before the dead letter's replay is answered.
+    # Take the time first: a fast function can fail again before the replay request returns.
     now = datetime.datetime.now(datetime.UTC)
-    again = replace(run.entry, kind=RESENT, at=now, pod="", lines=(), more=0, by=request.state.holder.name)
+    retry_entry = replace(
+        run.entry, kind=RESENT, at=now, pod="", lines=(), more=0, by=request.state.holder.name
+    )
     if message is None:
         await dead_letter_client.replay(service.letters, request, run)
-        await automation.runs.add(again)
+        await automation.runs.add(retry_entry)
         return {"run_id": run.id, "status": "accepted", "message": "the event was resent", "result": None}
-    incoming = await long_messages.run(len(message), read, AS_STRUCTURED, message, context)
-    await automation.runs.add(again)
-    event, reply = await service.cloud_events.carry_out(incoming, context, again=True)
+    incoming = await long_messages.run(len(message), read, STRUCTURED_HEADERS, message, context)
+    await automation.runs.add(retry_entry)
+    event, reply = await service.cloud_events.process(incoming, context, again=True)
     if reply.answer is None or not isinstance(event, Invocation):
         return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
     await automation.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
@@ -286,81 +297,90 @@ async def send_again(
     return {"run_id": run.id, "status": status, "message": reply.message, "result": result}
 
 
-def _replays(said: Mapping[str, Any]) -> dict[str, Replays]:
-    """Read the answers to questions. Raises InvalidEvent."""
-    answers = said.get("answers")
-    if not isinstance(answers, list) or not all(map(_is_answer, answers)):
-        raise InvalidEvent(f"body: send {_ANSWERS}, with the replays that the function's wrapper returns")
-    return {one["run"]: Replays(one["entries"], one["replays"]) for one in answers}
+def _parse_replays(body: Mapping[str, Any]) -> dict[str, Replays]:
+    """Parse the results of replay requests. Raises InvalidEvent."""
+    results = body.get("answers")
+    if not isinstance(results, list) or not all(map(_is_replay_result, results)):
+        raise InvalidEvent(
+            f"body: send {_REPLAYS_EXAMPLE}, with the replays that the function's wrapper returns"
+        )
+    return {result["run"]: Replays(result["entries"], result["replays"]) for result in results}
 
 
-def _is_answer(said: Any) -> bool:
+def _is_replay_result(value: Any) -> bool:
     return (
-        isinstance(said, dict)
-        and isinstance(said.get("run"), str)
-        and isinstance(said.get("replays"), list)
-        and len(said["replays"]) == REPLAYS_PER_RUN
-        and all(map(_is_replay, said["replays"]))
+        isinstance(value, dict)
+        and isinstance(value.get("run"), str)
+        and isinstance(value.get("replays"), list)
+        and len(value["replays"]) == REPLAYS_PER_RUN
+        and all(map(_is_replay, value["replays"]))
     )
 
 
-def _is_replay(said: Any) -> bool:
+def _is_replay(value: Any) -> bool:
     return (
-        isinstance(said, dict)
-        and isinstance(said.get("status"), str)
-        and isinstance(said.get("error") or {}, dict)
-        and isinstance(said.get("next"), list)
-        and all(isinstance(one, dict) and {"type", "name"} <= one.keys() for one in said["next"])
+        isinstance(value, dict)
+        and isinstance(value.get("status"), str)
+        and isinstance(value.get("error") or {}, dict)
+        and isinstance(value.get("next"), list)
+        and all(
+            isinstance(operation, dict) and {"type", "name"} <= operation.keys()
+            for operation in value["next"]
+        )
     )
 
 
-async def _steps_of(automation: Automation, run: Run) -> Mapping[str, Any]:
+async def _load_steps(automation: Automation, run: Run) -> Mapping[str, Any]:
     """Return the data and steps of a durable run, and its end if that is not recorded yet."""
     try:
-        found = await automation.durable_runs.describe_steps(run.id)
-    except RequestRejected:  # its steps were deleted, some days after its end
+        details = await automation.durable_runs.describe_steps(run.id)
+    except RequestRejected:  # Its steps were deleted some days after it ended.
         return {"data": None, "steps": []}
-    found = redact_steps(found) if run.is_redacted else found
-    return {name: value for name, value in found.items() if run.state == RUNNING or name not in _ENDS}
+    details = redact_steps(details) if run.is_redacted else details
+    return {name: value for name, value in details.items() if run.state == RUNNING or name not in _END_FIELDS}
 
 
-async def _answered(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
-    """Answer a callback that a run waits for, as the body says. Raises InvalidEvent and StateConflict."""
-    said = await read_object(request, _EXAMPLE)
-    if not said.keys() <= {"step", "result", "error"} or ("result" in said) is ("error" in said):
-        raise InvalidEvent(f"body: `result` or `error` is required, and `step` is optional; send {_EXAMPLE}")
-    step, error = said.get("step") or "", said.get("error")
+async def _handle_callback(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+    """Complete a run's callback from the request's body. Raises InvalidEvent and StateConflict."""
+    body = await read_object(request, _CALLBACK_EXAMPLE)
+    if not body.keys() <= {"step", "result", "error"} or ("result" in body) is ("error" in body):
+        raise InvalidEvent(
+            f"body: `result` or `error` is required, and `step` is optional; send {_CALLBACK_EXAMPLE}"
+        )
+    step, error = body.get("step") or "", body.get("error")
     if not (isinstance(step, str) and isinstance(error or "", str)):
         raise InvalidEvent("body: `step` and `error` must be strings")
-    await answer_step(automation, run, step, said.get("result"), error, request.state.holder.name)
+    await complete_callback(automation, run, step, body.get("result"), error, request.state.holder.name)
     return {"run_id": run.id, "status": "answered", "message": "the run was resumed"}
 
 
-async def answer_step(
+async def complete_callback(
     automation: Automation, run: Run, step: str, result: Any, error: str | None, by: str
 ) -> None:
-    """Answer a callback with a result, or with an error unless that is None. Raises StateConflict."""
+    """Complete a callback with a result, or with `error` if it is set. Raises StateConflict."""
     if run.kind != DURABLE:
         raise StateConflict("this run is not waiting for a callback: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
-    told = None if error is None else {"ErrorMessage": error}
-    await _allowed(automation.durable_runs.complete_step(run.id, step, payload, told, by))
+    error_object = None if error is None else {"ErrorMessage": error}
+    await _conflict_if_rejected(
+        automation.durable_runs.complete_step(run.id, step, payload, error_object, by)
+    )
 
 
-async def _repeated(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
-    """Begin a run with the data of one that has ended, `from` a step on. Raises StateConflict."""
+async def _retry_durable(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+    """Start a new run with the data of an ended one, optionally `from` a step. Raises StateConflict."""
     step, by = request.query_params.get("from", ""), request.state.holder.name
-    again = await _allowed(automation.durable_runs.retry_run(run.id, step, by))
+    new_run_id = await _conflict_if_rejected(automation.durable_runs.retry_run(run.id, step, by))
     return {
-        "run_id": again,
+        "run_id": new_run_id,
         "status": "accepted",
-        "message": f"the run is being retried as {again}",
+        "message": f"the run is being retried as {new_run_id}",
         "result": None,
     }
 
 
-async def _allowed(doing: Awaitable[_T]) -> _T:
+async def _conflict_if_rejected(operation: Awaitable[_T]) -> _T:
     try:
-        return await doing
+        return await operation
     except RequestRejected as error:
         raise StateConflict(str(error)) from error

@@ -3,7 +3,7 @@
 import time
 
 from automation.events.model import FunctionId
-from service.sign_in_links import link
+from service.sign_in_links import create_link
 from tests.browser.pages import MARKS, PHONE, faults, fixture, serving, signed_in
 from tests.service.durable_world import QUESTION, REFUNDS, deploy_refunds, until, waiting
 from tests.service.rest_world import TOKEN, client_of
@@ -163,7 +163,7 @@ async def test_a_link_signs_in_by_itself_and_leaves_the_history(browser, world):
     async with serving(world) as server, await browser.new_context() as context:
         page, plans = await context.new_page(), f"{server.address}/console/plans"
 
-        await page.goto(link(plans, TOKEN, time.time()))
+        await page.goto(create_link(plans, TOKEN, time.time()))
 
         await page.get_by_role("button", name="Sign out").first.wait_for()
         assert page.url == plans

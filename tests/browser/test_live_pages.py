@@ -17,7 +17,7 @@ async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, 
 
     world.put(parser="another")
     await world.send(world.build_start(function=FunctionId("acme", "another")))
-    monkeypatch.setattr("service.console_pages.responses.SHARED_SECONDS", 0)
+    monkeypatch.setattr("service.console_pages.responses.CACHE_SECONDS", 0)
     await page.clock.fast_forward(5000)
 
     await page.get_by_role("link", name="acme/another").wait_for()

@@ -7,7 +7,7 @@ import pytest
 from components.broker import Broker, BrokerArgs
 from components.settings import EVENT_TYPES
 from service.consumer.settings import read as read_consumer
-from service.dead_letters.settings import MAX_PATIENCE_SECONDS
+from service.dead_letters.settings import MAX_STORE_RETRY_SECONDS
 from service.dead_letters.settings import read as read_sink
 from service.settings import read as read_service
 from tests.components.declaring import declare, environment, having
@@ -140,7 +140,7 @@ def test_variables_of_the_sink_are_those_that_its_program_reads():
     assert (queues.queue, queues.poison_queue) == ("lambda-dlq-queue-dev", "lambda-dlq-queue-dev-poison")
     assert (queues.target_exchange, queues.target_queue) == ("cloud-events", "lambda-events-dev")
     assert (settings.replay_seconds, settings.retries, settings.http.port) == (300, 5, 8080)
-    assert settings.patience_seconds == MAX_PATIENCE_SECONDS < 30 < pod["terminationGracePeriodSeconds"]
+    assert settings.patience_seconds == MAX_STORE_RETRY_SECONDS < 30 < pod["terminationGracePeriodSeconds"]
     assert settings.http.api_tokens_file is None
     assert read_sink(told(having(deadLetterReplaySeconds="0"), "dead-letters")).replay_seconds == 0
 

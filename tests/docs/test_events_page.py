@@ -28,7 +28,7 @@ from service import errors as http_errors
 from service import strict_json
 from service.cloudevents import decode
 from service.errors import error_response
-from service.request_context import begin
+from service.request_context import create_request_context
 from tests.docs.pages import blocks, first_cells, named, read_page, rows, section
 
 EVENTS = read_page("reference/event-api.md") + read_page("reference/event-types.md")
@@ -60,7 +60,7 @@ def curls():
 def accepted(headers, body):
     """Take a message as the service does; raises InvalidEvent."""
     received = decode(headers, body)
-    trail = begin(dict(headers))
+    trail = create_request_context(dict(headers))
     read = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     return read(
         received.attributes, received.data, correlation_id=trail.correlation_id, traceparent=trail.traceparent
@@ -171,7 +171,7 @@ def answer_to_a_build() -> Reply:
 
 def test_the_error_example_is_what_the_service_answers():
     example = next(json.loads(text) for text in JSON_EXAMPLES if "error_type" in text)
-    answered = json.loads(error_response(errors.Saturated("text"), begin({})).body)
+    answered = json.loads(error_response(errors.Saturated("text"), create_request_context({})).body)
 
     assert list(example) == list(answered)
     assert (example["error_type"], example["retry_after"]) == (

@@ -14,7 +14,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.proxies import Endpoint
 from kn_lambda.settings import Settings
 from service import VERSION
-from service.errors import NotFound, refuse_routing
+from service.errors import NotFound, raise_routing_error
 from tests.automation.tables import cases
 from tests.kn_lambda.world import CALL, answer, handlers, refused, saying, serving, stream, written
 
@@ -74,7 +74,7 @@ def test_the_answer_of_another_server_is_shown_with_the_remedy(kind, body, came,
 def no_path():
     """What the service says where it serves nothing."""
     with pytest.raises(NotFound) as error:
-        refuse_routing(None, Exception())
+        raise_routing_error(None, Exception())
     return error.value.message
 
 

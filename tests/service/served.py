@@ -57,7 +57,7 @@ def serve(outputs, port, drain_delay, grace, linger, kept):
         os.dup2(output.fileno(), number)
         output.close()
     request_body.LINGER_IDLE_SECONDS = linger or request_body.LINGER_IDLE_SECONDS
-    server._KEPT_SECONDS = kept or server._KEPT_SECONDS
+    server._KEEP_ALIVE_SECONDS = kept or server._KEEP_ALIVE_SECONDS
     given = {"PORT": port, "DRAIN_DELAY_SECONDS": drain_delay, "SHUTDOWN_GRACE_SECONDS": grace}
     http = read_http(Variables({name: str(value) for name, value in given.items()}), "local")
     limits = {"max_body_bytes": 100_000, "body_timeout_seconds": 0.3, "request_timeout_seconds": 20}

@@ -12,7 +12,7 @@ from automation.dead_letters.local_folder import FolderDeadLetterStore
 from automation.dead_letters.replays import ReplayReport
 from automation.errors import DependencyUnavailable
 from service.dead_letters import app
-from service.dead_letters.app import PASSES, Metrics
+from service.dead_letters.app import REPLAY_OUTCOMES, Metrics
 from service.dead_letters.settings import read
 from service.variables import SettingsError
 from tests.automation.tables import cases
@@ -111,7 +111,7 @@ async def test_letters_that_one_may_not_send_stay_and_are_named(path, fields, he
 
 @cases(("10", 202, 4), ("0", 503, 1))
 async def test_a_letter_waits_for_room_for_some_seconds(seconds, status, tries, tmp_path, monkeypatch):
-    monkeypatch.setattr(app, "FIRST_WAIT_SECONDS", 0.001)
+    monkeypatch.setattr(app, "INITIAL_BACKOFF_SECONDS", 0.001)
     put = AsyncMock(side_effect=[DeadLetterQueueFull("full")] * 3 + [None])
     monkeypatch.setattr(FolderDeadLetterStore, "put", put)
     async with keeping(tmp_path / "letters", tmp_path, PATIENCE_SECONDS=seconds) as program:
@@ -133,10 +133,10 @@ async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome()
     metrics = Metrics()
 
     with pytest.raises(asyncio.CancelledError):
-        await app.replay_regularly(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001)
+        await app.run_replay_schedule(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001)
 
     value = metrics.registry.get_sample_value
-    counts = {one: value("dlq_replay_passes_total", {"outcome": one}) for one in PASSES}
+    counts = {one: value("dlq_replay_passes_total", {"outcome": one}) for one in REPLAY_OUTCOMES}
     assert counts == {"done": 1, "held_back": 1, "taken": 1, "failed": 2}
 
 
@@ -154,7 +154,7 @@ def test_letters_are_in_rabbitmq_or_in_a_folder_and_missing_settings_are_all_rep
 
 
 async def test_depths_are_unknown_while_the_queue_does_not_answer(client, monkeypatch):
-    monkeypatch.setattr(app, "DEPTH_SECONDS", 0)
+    monkeypatch.setattr(app, "DEPTH_TIMEOUT_SECONDS", 0)
     monkeypatch.setattr(FolderDeadLetterStore, "depth", lambda self: asyncio.Event().wait())
 
     assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= await client.scrape()

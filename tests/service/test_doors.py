@@ -14,7 +14,7 @@ from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from components.event_paths import EVENT_PATHS
 from service import doors
-from service.routing import Endpoint, UnlistedDoor, routes
+from service.routing import Endpoint, MissingRoutePolicy, build_routes
 from service.sessions import COOKIE
 from tests.automation.tables import cases
 from tests.docs.generate import routes as route_reference
@@ -274,11 +274,15 @@ async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issue
             wrong.append((name, who, status, text[:80]))
 
     assert wrong == []
-    assert served == names_of(doors.SERVICE) == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *rights}
+    assert (
+        served
+        == names_of(doors.CONTROL_PLANE_ROUTES)
+        == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *rights}
+    )
 
 
 async def test_each_port_has_its_own_doors(world):
-    names = names_of(door for door in doors.SERVICE if door.method != "HEAD")
+    names = names_of(door for door in doors.CONTROL_PLANE_ROUTES if door.method != "HEAD")
     elsewhere = "on this port|this port serves only invocations between functions"
     token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
@@ -397,12 +401,16 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     signing()
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
-    wanted |= {name: right for name, right in wanted_at(names_of(doors.SERVICE)).items() if "/dlq" in name}
+    wanted |= {
+        name: right
+        for name, right in wanted_at(names_of(doors.CONTROL_PLANE_ROUTES)).items()
+        if "/dlq" in name
+    }
     for name, (who, held) in product(wanted, {"": "", **TOKENS}.items()):
         status, _ = await ask(program, 8080, name, bearer(who) if who else {})
         assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
 
-    assert set(wanted) == names_of(doors.DEAD_LETTERS)
+    assert set(wanted) == names_of(doors.DEAD_LETTER_ROUTES)
 
 
 @cases(
@@ -410,8 +418,8 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     ("/functions", "requires authorization, but no `admit` function checks it"),
 )
 def test_a_route_that_is_not_on_the_list_or_not_checked_does_not_start(path, why):
-    with pytest.raises(UnlistedDoor, match=f"^GET {path} {why}"):
-        routes(doors.SERVICE, [Endpoint("GET", path, None)])
+    with pytest.raises(MissingRoutePolicy, match=f"^GET {path} {why}"):
+        build_routes(doors.CONTROL_PLANE_ROUTES, [Endpoint("GET", path, None)])
 
 
 def test_route_reference_is_current():

@@ -152,7 +152,7 @@ async def test_the_page_of_a_run_asks_its_question_which_readers_cannot_answer(b
 async def test_the_page_of_a_function_leads_to_its_runs_page_by_page(browser, caller, run, monkeypatch):
     listed = r"invocation at [\d:]+ UTC waiting for a callback: finance"
     assert re.search(f"Runs All runs {listed}, started just now", words(await browser.get(PAGE)))
-    monkeypatch.setattr("service.console_pages.runs.LISTED", 1)
+    monkeypatch.setattr("service.console_pages.runs.PAGE_SIZE", 1)
     await waiting(caller, "order-8")
 
     first = await browser.get(f"{PAGE}/runs")

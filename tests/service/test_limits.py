@@ -73,7 +73,7 @@ async def test_a_long_or_slow_body_is_refused_and_ends_its_connection(serve, aut
 
 
 async def test_long_bodies_under_way_keep_out_long_bodies_of_their_port_only(serve, monkeypatch):
-    monkeypatch.setattr("service.app.MAX_ARRIVING_BYTES", 150_000)
+    monkeypatch.setattr("service.app.MAX_IN_FLIGHT_BYTES", 150_000)
     client, long = serve(max_body_bytes=200_000), PLAIN.ljust(100_000)
     read, end = asyncio.Event(), asyncio.Event()
 
@@ -102,7 +102,7 @@ async def test_letters_are_held_within_a_budget_of_bytes(sizes, cancelled, at_on
     budget, release, held = ByteBudget(10), asyncio.Event(), []
 
     async def hold(size):
-        async with budget.of(size):
+        async with budget.reserve(size):
             held.append(size)
             await release.wait()
 
@@ -170,9 +170,14 @@ def test_of_30_builds_a_burst_is_taken_and_then_the_rate(total, each, turns):
 
 
 @cases(
-    ((Rate(2, 3), NONE, NONE), RateLimits.admit, "total", "for all tenants: 2 builds"),
-    ((NONE, Rate(2, 3), NONE), RateLimits.admit, "third_party", "for tenant a: 2 builds or function changes"),
-    ((NONE, NONE, Rate(2, 3)), RateLimits.receive, "source", 'for source "a": 2 events'),
+    ((Rate(2, 3), NONE, NONE), RateLimits.admit_build, "total", "for all tenants: 2 builds"),
+    (
+        (NONE, Rate(2, 3), NONE),
+        RateLimits.admit_build,
+        "third_party",
+        "for tenant a: 2 builds or function changes",
+    ),
+    ((NONE, NONE, Rate(2, 3)), RateLimits.admit_event, "source", 'for source "a": 2 events'),
 )
 def test_a_repetition_costs_nothing_and_a_refusal_says_how_long_to_wait(rates, count, limit, words):
     limits = RateLimits(*rates[:2], clock := Clock(), rates[2])
@@ -192,12 +197,12 @@ def test_a_repetition_costs_nothing_and_a_refusal_says_how_long_to_wait(rates, c
 def test_only_the_latest_third_parties_and_events_are_remembered():
     limits = RateLimits(NONE, Rate(1, 1), Clock())
     for number in range(MAX_KEYS + 1):
-        limits.admit(str(number), number)
+        limits.admit_build(str(number), number)
 
     assert (admitted(limits, "1"), admitted(limits, "0")) == (0, 1)
-    limits.admit("0", 1)
+    limits.admit_build("0", 1)
     with pytest.raises(RateLimited):
-        limits.admit("0", 0)
+        limits.admit_build("0", 0)
 
 
 @cases(

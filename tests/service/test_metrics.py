@@ -13,7 +13,7 @@ from automation.events.model import FunctionId, Reply
 from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS
 from automation.outbox.outbox import OutboxStats
 from service import VERSION, collectors
-from service.collectors import FailingEvents, Kind, Scraped
+from service.collectors import CallbackCollector, EventKey, FailingEvents
 from tests.automation.tables import cases
 from tests.service.clients import Clock
 from tests.service.messages import BUILT, COMPLETE, DATA, FAILED, NEWER, NOT_BUILT, START, binary, structured
@@ -176,7 +176,7 @@ def test_senders_and_functions_in_trouble_cannot_make_series_without_end(client)
     others = {"event_type": "other", "third_party": "none"}
     assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100
     troubles = SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many)
-    calls, broken, unknown = collectors.of_troubles(troubles)
+    calls, broken, unknown = collectors.failing_function_metrics(troubles)
     assert [one[1:3] for one in calls.samples] == [({"function": "lambda-acme-mail", "name": "acme/mail"}, 7)]
     assert (len(broken.samples), len(unknown.samples)) == (0, 200)
 
@@ -187,22 +187,22 @@ RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
 
 
 @cases(
-    (collectors.of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="parked"} 2.0'),
-    (collectors.of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="expired"} 0.0'),
-    (collectors.of_drift, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
-    (collectors.of_durable_runs, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
-    (collectors.of_durable_runs, RUNS, "durable_overdue_runs 2.0"),
-    (collectors.of_durable_runs, RUNS, "durable_storage_unsafe 1.0"),
-    (collectors.of_outbox, SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
-    (collectors.of_outbox, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
-    (collectors.of_outbox, SENT, "outbox_age_seconds 0.0"),
-    (collectors.of_outbox, WAITING, "outbox_functions 2.0"),
-    (collectors.of_outbox, WAITING, "outbox_age_seconds 90.0"),
+    (collectors.gate_metrics, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="parked"} 2.0'),
+    (collectors.gate_metrics, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="expired"} 0.0'),
+    (collectors.drift_metrics, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
+    (collectors.durable_run_metrics, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
+    (collectors.durable_run_metrics, RUNS, "durable_overdue_runs 2.0"),
+    (collectors.durable_run_metrics, RUNS, "durable_storage_unsafe 1.0"),
+    (collectors.outbox_metrics, SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
+    (collectors.outbox_metrics, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
+    (collectors.outbox_metrics, SENT, "outbox_age_seconds 0.0"),
+    (collectors.outbox_metrics, WAITING, "outbox_functions 2.0"),
+    (collectors.outbox_metrics, WAITING, "outbox_age_seconds 90.0"),
 )
 def test_numbers_of_the_automation_are_read_at_each_scrape(metrics, numbers, line, monkeypatch):
     monkeypatch.setattr("service.collectors.time", SimpleNamespace(time=NOW.timestamp))
 
-    assert f"knative_lambda_{line}\n" in generate_latest(Scraped(metrics, lambda: numbers)).decode()
+    assert f"knative_lambda_{line}\n" in generate_latest(CallbackCollector(metrics, lambda: numbers)).decode()
 
 
 @cases(
@@ -214,8 +214,8 @@ def test_numbers_of_the_automation_are_read_at_each_scrape(metrics, numbers, lin
 )
 def test_events_are_failing_until_their_kind_succeeds_or_rests(failed, succeeded, seconds, told):
     events = FailingEvents(clock := Clock())
-    firsts = [events.fail(("shop", name), Kind("t", MINE)) for name in failed]
-    events.succeed(Kind("t", succeeded))
+    firsts = [events.record_failure(("shop", name), EventKey("t", MINE)) for name in failed]
+    events.record_success(EventKey("t", succeeded))
     clock.now += seconds
 
     (family,) = events.collect()

@@ -45,8 +45,8 @@ class Places:
 
 @pytest.fixture
 async def places(make, terminal, monkeypatch):
-    monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(responses, "SHARED_SECONDS", 0)
+    monkeypatch.setattr(environment, "CACHE_SECONDS", 0)
+    monkeypatch.setattr(responses, "CACHE_SECONDS", 0)
     monkeypatch.setattr(run_list, "COUNT_CACHE_SECONDS", 0)
     world = make(ShopWorld, console=True, gates=GATES, holder="name=Vera rights=deploy")
     await world.roll_out(PRICES, WORKS, "Ben", hours=1)
@@ -195,7 +195,7 @@ async def test_a_broker_that_fails_or_hangs_is_named_at_the_first_look_wherever(
     released = threading.Event()
     places.world.starts.error = DependencyUnavailable(why)
     if why.startswith("no response"):
-        monkeypatch.setattr(environment, "PATIENCE_SECONDS", 0.3)
+        monkeypatch.setattr(environment, "CHECK_TIMEOUT_SECONDS", 0.3)
         monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
 
     assert f"the Broker is not accepting events: {why}" in await places.typed("ls")

@@ -87,7 +87,7 @@ def session(tmp_path_factory):
 @pytest.fixture(scope="module")
 def document_with_known_ids(session):
     """The document, with ids of what there is among those that are tried."""
-    document = json.loads(openapi.text())
+    document = json.loads(openapi.document_json())
     known = {"build_id": [FAILED, DONE], "third_party_id": ["tp1"], "parser_id": ["p1"]}
     known |= {"revision": [1], "sha256": ["0" * 64], "plan_id": [PLAN], "letter": ["x"]}
     known |= {"run_id": ["0" * 16, session.run_id], "event_type": [START], "version": ["v1.0"]}

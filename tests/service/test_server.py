@@ -17,7 +17,7 @@ import pytest
 
 from service import __main__ as program
 from service.http_settings import TlsSettings, read_http
-from service.server import _KEPT_SECONDS, Certificate, CertificateUnusable, Server
+from service.server import _KEEP_ALIVE_SECONDS, Certificate, CertificateUnusable, Server
 from service.variables import Variables
 from tests.authority import issue
 from tests.automation.tables import cases
@@ -88,7 +88,7 @@ def test_a_draining_process_is_unready_and_takes_events_until_a_second_signal(st
 
 
 def test_connections_end_after_a_refusal_or_when_they_were_idle_for_their_time(start):
-    assert _KEPT_SECONDS > 90, "exceeds the limit of load balancers use them"
+    assert _KEEP_ALIVE_SECONDS > 90, "exceeds the limit of load balancers use them"
     address = start(linger=0.1, kept=0.2).address()
     post, chunk = b"POST / HTTP/1.1\r\nHost: s\r\n", b"ffff\r\n" + b" " * 0xFFFF + b"\r\n"
     for sent, status, said in [

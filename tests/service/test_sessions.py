@@ -14,9 +14,9 @@ from automation.adapters.http import fetch_jwks
 from automation.errors import DependencyUnavailable
 from service import identity
 from service.errors import NotIdentified, Unauthorized
-from service.identity import Identities, IssuerKeys, holder_of
+from service.identity import Identities, IssuerKeys, holder_from_claims
 from service.sessions import COOKIE, Sessions
-from service.sign_in_links import link
+from service.sign_in_links import create_link
 from service.tokens import Holder, Tokens
 from tests.automation.tables import cases
 from tests.service.clients import Client, Clock, eventually
@@ -60,7 +60,7 @@ async def test_a_wrong_token_and_a_browser_without_cookies_are_told_why_they_hav
 
 
 def ticket(token=TOKEN, age=0):
-    return link("", token, time.time() - age).removeprefix("#ticket=")
+    return create_link("", token, time.time() - age).removeprefix("#ticket=")
 
 
 async def test_a_good_link_signs_in_once_and_signing_out_takes_the_cookie_away(stranger):
@@ -88,7 +88,7 @@ async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, s
 
 def test_a_session_ends_after_twelve_hours(tokens):
     sessions = Sessions(Tokens(tokens), clock := Clock())
-    cookie = sessions.begin(TOKEN)
+    cookie = sessions.create(TOKEN)
 
     clock.now += 12 * 3600 - 1
     assert sessions.holder(cookie, "read")
@@ -221,7 +221,7 @@ async def test_a_user_reaches_dead_letters_by_an_api_token_with_their_own_rights
     ({}, "u1", ()),
 )
 def test_a_user_is_known_by_all_names_that_the_provider_has(claims, name, also):
-    holder = holder_of({"sub": "u1", **claims}, {"*": frozenset({"approve"})})
+    holder = holder_from_claims({"sub": "u1", **claims}, {"*": frozenset({"approve"})})
 
     assert (holder.name, holder.also) == (holder.sender.name, holder.sender.also) == (name, also)
 
@@ -241,7 +241,7 @@ async def test_a_provider_without_readable_keys_is_a_503(about, status, keys, sa
 
 
 async def test_a_slow_provider_delays_no_other_requests(browser, issuer, monkeypatch):
-    monkeypatch.setattr(identity, "WAIT_SECONDS", 0.3)
+    monkeypatch.setattr(identity, "FETCH_TIMEOUT_SECONDS", 0.3)
     issuer.gate.clear()
     waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
     await eventually(lambda: issuer.asked)
@@ -263,7 +263,7 @@ async def test_keys_are_fetched_off_the_loop_once_an_hour_and_sooner_for_a_new_o
     holder = Identities(issuer.settings(), IssuerKeys(fetch, clock := Clock()), time.time).holder
     for seconds, issuer.status, issuer.keys, key, outcome, fetches in [
         (0, 500, [RSA], RSA, DependencyUnavailable, 1),
-        (identity.WAIT_SECONDS, 200, [RSA], RSA, Holder, 2),
+        (identity.FETCH_TIMEOUT_SECONDS, 200, [RSA], RSA, Holder, 2),
         (59, 200, [OTHER], OTHER, NotIdentified, 2),
         (1, 200, [OTHER], OTHER, Holder, 3),
         (0, 200, [OTHER], RSA, NotIdentified, 3),

@@ -15,9 +15,9 @@ from automation.durable.run_state import redact_keys
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import Sender
 from service import VERSION, openapi, request_context, routing
-from service.authorization import Guard
-from service.cloudevents import pack
-from service.doors import Door
+from service.authorization import RequestAuthenticator
+from service.cloudevents import serialize_message
+from service.doors import RoutePolicy
 from service.event_signatures import SignatureSettings
 from service.rate_limits import Rate, ReadRate
 from service.sessions import COOKIE, Sessions
@@ -114,7 +114,7 @@ async def test_an_invalid_line_is_logged_by_its_number_without_the_token(client,
 
 
 async def test_requests_need_a_token_where_the_openapi_document_says_so(client):
-    for path, operations in json.loads(openapi.text())["paths"].items():
+    for path, operations in json.loads(openapi.document_json())["paths"].items():
         for method in operations.keys() - {"parameters"}:
             answer = await client.request(method, re.sub(r"\{\w+\}", "x", path))
             refused = (answer.status_code, answer.headers.get("www-authenticate")) == (401, "Bearer")
@@ -145,7 +145,9 @@ async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, au
 
 
 def test_a_message_is_kept_for_its_approval_without_the_senders_token():
-    assert TOKEN.encode() not in pack(headed(binary(), **bearer(TOKEN))["headers"].items(), b"{}")
+    assert TOKEN.encode() not in serialize_message(
+        headed(binary(), **bearer(TOKEN))["headers"].items(), b"{}"
+    )
 
 
 async def test_details_of_an_error_are_for_tokens_only(client, automation):
@@ -238,10 +240,10 @@ async def test_functions_learn_of_a_call_nothing_but_its_token(caller, refunds):
 async def test_a_long_answer_is_for_who_may_still_read(
     by_session, line, hours, ends, tokens, monkeypatch, streams
 ):
-    monkeypatch.setattr(routing, "LONG_SECONDS", -1)
+    monkeypatch.setattr(routing, "RECHECK_AFTER_SECONDS", -1)
     tokens.write_text(f"{TOKEN} rights=deploy ")
     sessions = Sessions(known := Tokens(tokens), clock := Clock())
-    name, value = ("cookie", f"{COOKIE}={sessions.begin(TOKEN)}") if by_session else bearer(TOKEN).popitem()
+    name, value = ("cookie", f"{COOKIE}={sessions.create(TOKEN)}") if by_session else bearer(TOKEN).popitem()
 
     async def pieces():
         yield "before"
@@ -252,14 +254,16 @@ async def test_a_long_answer_is_for_who_may_still_read(
     async def handle(request):
         return StreamingResponse(pieces()) if streams else Response("".join([one async for one in pieces()]))
 
-    guard = Guard(known, ReadRate(Rate(0, 1), clock), sessions)
-    door = Door(method="GET", path="/x", wants="deploy", in_browsers=True)
-    (route,) = routing.routes([door], [routing.Endpoint("GET", "/x", handle)], guard.admit)
+    guard = RequestAuthenticator(known, ReadRate(Rate(0, 1), clock), sessions)
+    door = RoutePolicy(method="GET", path="/x", wants="deploy", in_browsers=True)
+    (route,) = routing.build_routes([door], [routing.Endpoint("GET", "/x", handle)], guard.admit)
     scope = {"type": "http", "method": "GET", "headers": [(name.encode(), value.encode())]}
     got = []
 
     with pytest.raises(PlatformError) if ends else contextlib.nullcontext():
-        response = await route.endpoint(Request({**scope, "state": {"context": request_context.begin({})}}))
+        response = await route.endpoint(
+            Request({**scope, "state": {"context": request_context.create_request_context({})}})
+        )
         for _ in range(2 * streams):
             got += [await anext(response.body_iterator)]
 

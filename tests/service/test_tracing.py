@@ -14,7 +14,7 @@ from automation.assembly import assemble
 from automation.errors import DependencyUnavailable
 from automation.parts import utc_now
 from service import app, tracing
-from service.__main__ import tracer_of
+from service.__main__ import create_tracer
 from service.rate_limits import Rate
 from service.settings import read
 from tests.automation.conftest import DIGEST, World
@@ -44,7 +44,7 @@ def world(tmp_path):
 async def traced(world, endpoint, protocol="http/protobuf"):
     """Yield a client of the whole service; at the end all spans are sent."""
     variables = {"OTEL_EXPORTER_OTLP_ENDPOINT": endpoint, "OTEL_EXPORTER_OTLP_PROTOCOL": protocol}
-    tracer = tracer_of(read(LEAST | variables).tracing)
+    tracer = create_tracer(read(LEAST | variables).tracing)
     automation = assemble(world.connect(clock=utc_now, tracer=tracer))
     client = Client(app.create_app(automation, settings_of_app(), tracer))
     async with client.lifespan():

@@ -34,7 +34,7 @@ def example(path):
 
 
 def keys(path):
-    return SecretLines(path, signature_key).known()
+    return SecretLines(path, signature_key).current()
 
 
 def kubeconfig(path):

@@ -24,8 +24,8 @@ from automation.durable.orchestrator import InvocationOutcome, Orchestrator
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from service import durable_sdk_api
-from service.doors import SERVICE
-from service.routing import routes
+from service.doors import CONTROL_PLANE_ROUTES
+from service.routing import build_routes
 from service.tokens import Holder
 from tests.automation.durable.handlers import Platform, begun
 from tests.automation.storage import over_s3
@@ -115,7 +115,9 @@ async def main(storage, function, silent, ahead):
         watching.cancel()
         await asyncio.to_thread(runs.close, GRACES * silent)
 
-    served = routes(SERVICE, durable_sdk_api.endpoints(lambda: runs, Request.body, is_restricted), admit)
+    served = build_routes(
+        CONTROL_PLANE_ROUTES, durable_sdk_api.endpoints(lambda: runs, Request.body, is_restricted), admit
+    )
     app = Starlette(routes=served, lifespan=lifespan, exception_handlers={PlatformError: unavailable})
     server = uvicorn.Server(uvicorn.Config(app, port=0, log_level="warning", timeout_graceful_shutdown=1))
     serving = asyncio.create_task(server.serve())

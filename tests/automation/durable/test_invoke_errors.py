@@ -10,8 +10,8 @@ from automation.durable.journal import Journal
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
 from service import durable_sdk_api
-from service.doors import SERVICE
-from service.routing import routes
+from service.doors import CONTROL_PLANE_ROUTES
+from service.routing import build_routes
 from tests.automation.durable import handlers, replica
 from tests.automation.memory import MemoryObjects
 from tests.service.clients import Client
@@ -32,7 +32,7 @@ def executions():
 def invoke(executions):
     runs = DurableRuns(executions, replica.Starter(executions), 0.05)
     endpoints = durable_sdk_api.endpoints(lambda: runs, Request.body)
-    client = Client(Starlette(routes=routes(SERVICE, endpoints, replica.admit)))
+    client = Client(Starlette(routes=build_routes(CONTROL_PLANE_ROUTES, endpoints, replica.admit)))
     headers = {"x-amz-durable-execution-name": "r1"}
     yield lambda: client.post("/2015-03-31/functions/f/invocations", json={}, headers=headers)
     runs.close(0)

@@ -12,7 +12,7 @@ from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
 from automation.functions.state import BuildStatus, Phase, RemoveStack, TombstoneExpired
 from automation.functions.state_machine import InvalidTransition
-from service.authorization import needed
+from service.authorization import required_permission
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
 from tests.automation.functions.stories import (
@@ -229,8 +229,8 @@ def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
     status = "failed" if kind.endswith(("build.failed", "timeout")) else "success"
     spec = {"source": {"type": "image", "image": {"repository": "registry.test/functions", "tag": "a"}}}
     found = event(kind, {"image_uri": "registry.test/functions:a", "status": status, "spec": spec})
-    assert needed(found) == ("operate" if kind in OPERATORS_SEND else "deploy")
-    assert needed(found, again=True) == ("operate" if kind in OPERATORS_SEND_AGAIN else "deploy")
+    assert required_permission(found) == ("operate" if kind in OPERATORS_SEND else "deploy")
+    assert required_permission(found, again=True) == ("operate" if kind in OPERATORS_SEND_AGAIN else "deploy")
 
 
 @cases(
@@ -249,7 +249,7 @@ def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
     (DELETE, {}, {"planid": "plan-" + "0" * 32}, "approve"),
 )
 def test_what_is_sent_again_needs_the_right_for_what_it_chooses(kind, data, attributes, right):
-    assert needed(event(kind, data, **attributes), again=True) == right
+    assert required_permission(event(kind, data, **attributes), again=True) == right
 
 
 @cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "its subscribers"))

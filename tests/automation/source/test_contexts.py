@@ -26,7 +26,7 @@ from components.manifests.kaniko import job
 from emulator.builder import arguments, dockerfile
 from emulator.builder.build_steps import Run, plan
 from emulator.images import Image, ImageConfig
-from service.console_pages.code import EDITED_BYTES, Texts, edited
+from service.console_pages.code import MAX_EDITABLE_BYTES, ArchiveFiles, edit_archive
 from tests.automation import worlds
 from tests.automation.environments import settings
 from tests.automation.source.projects import PY, TOOLS, code, context
@@ -154,13 +154,17 @@ def test_what_is_too_big_is_refused_before_a_file_is_read(sizes, limits, problem
 
 
 def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
-    others = {"latin.txt": b"caf\xe9", "long.txt": b"x" * (EDITED_BYTES + 1), "a.png": bytes(range(256))}
+    others = {
+        "latin.txt": b"caf\xe9",
+        "long.txt": b"x" * (MAX_EDITABLE_BYTES + 1),
+        "a.png": bytes(range(256)),
+    }
     _, archive = pack({**others, "run.sh": b"#!/bin/sh\n", "windows.py": b"A = 1\r\nB = 2\r\n"})
-    found = Texts.of(io.BytesIO(archive))
+    found = ArchiveFiles.from_archive(io.BytesIO(archive))
     assert found.texts == {"run.sh": "#!/bin/sh\n", "windows.py": "A = 1\nB = 2\n"}
     assert found.others == {name: len(data) for name, data in others.items()}
     texts = {"windows.py": "A = 1\nB = 3\n", "new/more.py": "C = 1\n"}
-    (digest, made), (again, second) = (edited(io.BytesIO(archive), texts) for _ in range(2))
+    (digest, made), (again, second) = (edit_archive(io.BytesIO(archive), texts) for _ in range(2))
     with made, second:
         changed = {"new/more.py": (b"C = 1\n", 0o644), "windows.py": (b"A = 1\r\nB = 3\r\n", 0o644)}
         assert (digest, members(made)) == (again, members(io.BytesIO(archive)) | changed)

@@ -12,9 +12,9 @@ from automation.function_stacks import function_list
 from automation.functions.status import Condition, Reason
 from automation.logs.lines import PodLine
 from service import health
-from service.console_pages.failed_code import around, place_named
-from service.console_pages.functions import Listed
-from service.console_pages.responses import Shared
+from service.console_pages.failed_code import excerpt, find_step_location
+from service.console_pages.functions import FunctionGroups
+from service.console_pages.responses import SharedQuery
 from service.rest import environment
 from tests.automation.fakes import BEGAN
 from tests.automation.tables import cases
@@ -102,22 +102,22 @@ async def summaries(hello):
 
 
 async def test_a_long_list_begins_with_what_is_wrong_and_folds_the_rest(summaries, author, monkeypatch):
-    first, second = (Listed.of(summaries, limit=10, after=after) for after in ("", "acme/p10"))
+    first, second = (FunctionGroups.of(summaries, limit=10, after=after) for after in ("", "acme/p10"))
 
     assert [(row.name, row.why["title"]) for row in first.wrong] == [("acme/p03", "2 calls failed")]
     assert (len(first.fine), first.others, first.after) == (10, 29, "acme/p10")
     assert (second.wrong, second.fine[0].name) == ((), "acme/p11")
     for text, name in {"ADA": "p04", "rounding": "p04", "p04": "p04", "keyerror": "p03"}.items():
-        found = Listed.of(summaries, text=text, limit=100)
+        found = FunctionGroups.of(summaries, text=text, limit=100)
         assert [row.name for row in (*found.wrong, *found.fine)] == [f"acme/{name}"]
-    lists = {others: Listed.of(summaries[: others + 1], limit=100) for others in (12, 13)}
+    lists = {others: FunctionGroups.of(summaries[: others + 1], limit=100) for others in (12, 13)}
     for others, query, is_folded in [(13, "", True), (12, "", False), (13, "?q=p", False)]:
-        monkeypatch.setattr(Listed, "of", lambda *_, others=others, **__: lists[others])
+        monkeypatch.setattr(FunctionGroups, "of", lambda *_, others=others, **__: lists[others])
         assert ('<details id="folded">' in (await author.get(f"/console{query}")).text) == is_folded
 
 
 async def test_a_query_is_made_once_for_many_tabs():
-    shared = Shared(read := AsyncMock(side_effect=lambda query: [query]))
+    shared = SharedQuery(read := AsyncMock(side_effect=lambda query: [query]))
 
     found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
 
@@ -180,7 +180,7 @@ async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
     (0, ()),
 )
 def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, shown):
-    assert (around("a\n\n\nb\nc\n\nd\n", line), around("", line)) == (shown, ())
+    assert (excerpt("a\n\n\nb\nc\n\nd\n", line), excerpt("", line)) == (shown, ())
 
 
 @cases(
@@ -190,7 +190,7 @@ def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, show
     ({"a.py": "pay()"}, None),
 )
 def test_a_step_is_found_in_the_code_by_its_name(texts, place):
-    assert place_named(texts, "pay") == place
+    assert find_step_location(texts, "pay") == place
 
 
 async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):
@@ -205,8 +205,8 @@ async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(rea
         await reader.get(path)
     assert check.await_count == 2, "pages take the probes' checks"
 
-    monkeypatch.setattr(health, "REUSE_SECONDS", 0)
-    monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(health, "CACHE_SECONDS", 0)
+    monkeypatch.setattr(environment, "CACHE_SECONDS", 0)
     page = await reader.get(PLATFORM)
     shows(page, "This replica not ready", f"storage unavailable no bucket {HOSTILE}", "kn-lambda doctor")
     assert check.await_count > 2

@@ -82,7 +82,7 @@ async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, s
 
 async def test_retries_stop_at_an_unreached_function_and_at_the_time_limit(mia, shopping, monkeypatch):
     shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
-    monkeypatch.setattr(runs, "AT_ONCE", 1)
+    monkeypatch.setattr(runs, "RETRY_CONCURRENCY", 1)
     for seconds, said, tried in [
         (-1, "0 invocations retried 3 invocations remain. Continue", 0),
         (20, "Stopped early: the function was not reached. 2 invocations remain.", 1),
@@ -100,7 +100,7 @@ async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (REQUESTED, STARTED)]
     shopping.parts.runs.add(entries)
     far = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
-    monkeypatch.setattr("service.rest.runs.progress_of", far)
+    monkeypatch.setattr("service.rest.runs.load_progress", far)
     page = await mia.get(f"/console/runs/{entries[0].run_id}")
 
     shows(page, "page 3, 30%", '<progress value="0.3"', "Cancel Job")

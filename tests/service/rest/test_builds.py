@@ -175,7 +175,7 @@ async def test_a_log_is_streamed_to_few_until_its_build_ends(world, client, one_
 
 
 async def test_logs_end_with_the_process_and_readers_go_elsewhere(world, client, monkeypatch):
-    monkeypatch.setattr("service.rest.logs.LOOK_SECONDS", 0.01)
+    monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.01)
     reading = await following(world, client, (await begun(world))[1])
 
     world.app.state.health.drain()

@@ -89,7 +89,7 @@ async def test_a_page_reads_its_own_stacks_and_a_removal_moves_no_other(client, 
 
 
 async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(client, world, monkeypatch):
-    monkeypatch.setattr(functions, "PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(functions, "POLL_SECONDS", 0.01)
     await world.deploy()
     tag = (await client.get(PATH, params={"wait": 30})).headers["etag"]
     client.headers["if-none-match"] = f'"x", W/{tag}'
@@ -113,13 +113,13 @@ async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(cl
 
 async def test_many_wait_for_their_time_and_share_the_looks_at_their_records():
     describe, known = AsyncMock(return_value={}), MagicMock(**{"__contains__.return_value": True})
-    waiting, began = functions.Waiting(describe, lambda: False), time.monotonic()
+    waiting, began = functions.LongPoll(describe, lambda: False), time.monotonic()
 
     await asyncio.gather(*(waiting.changed("f", known, 0.3) for _ in range(200)))
 
     assert time.monotonic() - began >= 0.3
     # One when each comes and one when each goes; the time is not enough for another.
-    assert describe.await_count <= 2 * 200 + functions.MAX_READS
+    assert describe.await_count <= 2 * 200 + functions.MAX_READS_PER_SECOND
 
 
 @cases(("p1-00002", True), ("p1-00001", False))
@@ -182,7 +182,7 @@ async def test_a_log_is_plain_text_by_its_accept_header_and_says_what_is_missing
 
 async def test_a_log_is_followed_until_the_process_ends(client, world, pods, monkeypatch):
     monkeypatch.setattr("automation.logs.queries.PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr("service.rest.logs.LOOK_SECONDS", 0.05)
+    monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.05)
     reading = asyncio.create_task(client.get(LOGS, params={"follow": "true"}))
     await eventually(lambda: pods.reads["pod-b"])
     pods.write("pod-c", 3, "three")

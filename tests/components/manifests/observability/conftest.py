@@ -22,13 +22,13 @@ from automation.outbox.outbox import OutboxStats
 from automation.periodic_tasks import PeriodicTask
 from service.app import AppSettings, create_app
 from service.collectors import (
-    Scraped,
-    of_drift,
-    of_durable_runs,
-    of_gates,
-    of_outbox,
-    of_periodic_tasks,
-    of_troubles,
+    CallbackCollector,
+    drift_metrics,
+    durable_run_metrics,
+    failing_function_metrics,
+    gate_metrics,
+    outbox_metrics,
+    periodic_task_metrics,
 )
 from service.rate_limits import Rate
 from tests.components.manifests.observability.exposed import series
@@ -79,12 +79,16 @@ def application(automation: Recorder) -> Starlette:
     app = create_app(automation, settings)
     metrics, one = app.state.metrics, FunctionId("a", "b")
     troubles = SimpleNamespace(failed_calls={one: 1}, broken={one}, unknown={one})
-    metrics.registry.register(Scraped(of_outbox, lambda: OutboxStats({}, 0, None)))
-    metrics.registry.register(Scraped(of_gates, lambda: dict.fromkeys(("parked", "approved", "expired"), 0)))
-    metrics.registry.register(Scraped(of_durable_runs, lambda: DurableMetrics({"begun": 0}, 0)))
-    metrics.registry.register(Scraped(of_drift, lambda: dict.fromkeys(OUTCOMES, 0)))
-    metrics.registry.register(Scraped(of_periodic_tasks, lambda: [PeriodicTask("logs", lambda ended: 0, 1)]))
-    metrics.named.register(Scraped(of_troubles, lambda: troubles))
+    metrics.registry.register(CallbackCollector(outbox_metrics, lambda: OutboxStats({}, 0, None)))
+    metrics.registry.register(
+        CallbackCollector(gate_metrics, lambda: dict.fromkeys(("parked", "approved", "expired"), 0))
+    )
+    metrics.registry.register(CallbackCollector(durable_run_metrics, lambda: DurableMetrics({"begun": 0}, 0)))
+    metrics.registry.register(CallbackCollector(drift_metrics, lambda: dict.fromkeys(OUTCOMES, 0)))
+    metrics.registry.register(
+        CallbackCollector(periodic_task_metrics, lambda: [PeriodicTask("logs", lambda ended: 0, 1)])
+    )
+    metrics.named.register(CallbackCollector(failing_function_metrics, lambda: troubles))
     metrics.watch_state(lambda: False)
     metrics.count_withheld("order.paid", has_third_party=False)
     return app
