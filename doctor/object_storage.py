@@ -12,7 +12,7 @@ from components.manifests.service import NAME
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from state_storage.s3_client import S3Client
-from state_storage.s3_contention import CREATED, REPLACED, unheeded
+from state_storage.s3_contention import CREATED, REPLACED, find_broken_conditions
 
 _SUBJECT: Final = "storage"
 _TIMEOUT_SECONDS: Final = 5
@@ -28,7 +28,7 @@ def check_conditional_writes(cluster: Cluster, manifests: Sequence[Manifest]) ->
     if not (endpoint := env.get("S3_ENDPOINT")):
         return
     try:
-        violations = unheeded(_create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
+        violations = find_broken_conditions(_create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
     except (ClientError, BotoCoreError) as error:
         remedy = "the control plane tests conditional writes when it starts, and logs the result"
         yield Finding(_SUBJECT, State.NOTE, f"cannot test the storage from here: {error}", remedy)

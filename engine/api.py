@@ -17,7 +17,7 @@ from engine.stacks import Stacks, plain, secret_names
 from engine.state import checkpoint
 from state_storage.backend import Backend
 from state_storage.compression import Compression
-from state_storage.stack_files import ABSENT, StorageOptions, version_of
+from state_storage.stack_files import ABSENT, StorageOptions, checkpoint_version
 from state_storage.stack_names import StackRef
 
 
@@ -179,7 +179,7 @@ class Engine(Stacks):
         expect: str | None = None,
         preview: bool = False,
     ) -> Operation:
-        with self._storage.named(stack):
+        with self._storage.annotate_errors(stack):
             return self._begun(stack, data, request, expect=expect, preview=preview)
 
     def _begun(
@@ -187,7 +187,7 @@ class Engine(Stacks):
     ) -> Operation:
         document = checkpoint.EMPTY if data is None else checkpoint.parse(data)
         checkpoint.reject_unmanaged(document)
-        current = version_of(data) if data is not None and document.deployed else ABSENT
+        current = checkpoint_version(data) if data is not None and document.deployed else ABSENT
         if expect is not None and expect != current:
             raise StackMoved(expected=expect, present=current)
         return Operation(

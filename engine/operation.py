@@ -42,7 +42,7 @@ from engine.state.checkpoint import Document
 from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.state.snapshot import Snapshot
-from state_storage.stack_files import ABSENT, Storage, version_of
+from state_storage.stack_files import ABSENT, Storage, checkpoint_version
 from state_storage.stack_names import StackRef
 
 _Argument = TypeVar("_Argument")
@@ -120,7 +120,7 @@ class Operation:
     @property
     def version(self) -> str:
         """The version of the current state."""
-        return version_of(self.data) if self.data is not None and self.journal.deployed else ABSENT
+        return checkpoint_version(self.data) if self.data is not None and self.journal.deployed else ABSENT
 
     def update(self, inline_program: Callable[[], object]) -> None:
         """Run the program and bring every resource to its desired state. Raises UpdateFailed."""

@@ -27,7 +27,7 @@ from state_storage.errors import WaitCanceled
 from state_storage.listing import ListedStack
 from state_storage.locks import StackMutexes
 from state_storage.older_backends import with_replace
-from state_storage.stack_files import ABSENT, PULUMI_DEFAULTS, Storage, StorageOptions, version_of
+from state_storage.stack_files import ABSENT, PULUMI_DEFAULTS, Storage, StorageOptions, checkpoint_version
 from state_storage.stack_names import StackRef
 
 _MAX_CONCURRENT_READS: Final = 16
@@ -123,7 +123,7 @@ class Stacks:
 
         Reads no state, and requests each page of the listing only when it is needed.
         """
-        return self._storage.listed(project, prefix, after)
+        return self._storage.iter_stacks(project, prefix, after)
 
     def list_stacks(self, project: str | None = None) -> list[StackSummary]:
         """Return a summary of each stack of one project or of all, sorted by project and name.
@@ -144,7 +144,7 @@ class Stacks:
         summaries = []
         for ref, data in zip(refs, states, strict=True):
             if data is not None:  # None if it was removed in the meantime
-                with self._storage.named(ref):
+                with self._storage.annotate_errors(ref):
                     summaries.append(_summary(ref, data, ref in locked))
         return summaries
 
@@ -157,12 +157,12 @@ class Stacks:
         data = self._storage.load(stack)
         if data is None:
             return StackOutputs(values={})
-        with self._storage.named(stack):
+        with self._storage.annotate_errors(stack):
             return self._outputs(data)
 
     def resources(self, stack: StackRef) -> list[ResourceRecord]:
         """Return the recorded resources, in dependency order."""
-        with self._storage.named(stack):
+        with self._storage.annotate_errors(stack):
             states = self._decoded(checkpoint.parse(self._existing(stack))).resources
         return [
             ResourceRecord(
@@ -182,7 +182,7 @@ class Stacks:
 
         Secrets stay encrypted without `show_secrets`.
         """
-        with self._storage.named(stack):
+        with self._storage.annotate_errors(stack):
             document = checkpoint.loads(self._existing(stack))
             parsed = checkpoint.parse_document(document)
         features = {"features": document["features"]} if document.get("features") else {}
@@ -305,7 +305,7 @@ class Stacks:
         """
         try:
             with (
-                self._mutexes.taken(stack, timeout, given_up),
+                self._mutexes.acquire(stack, timeout, given_up),
                 self._storage.locked(stack, timeout, given_up),
             ):
                 yield
@@ -324,7 +324,7 @@ class Stacks:
         return StackOutputs(
             values=plain(values),
             secret_names=secret_names(values),
-            version=version_of(data) if document.deployed else ABSENT,
+            version=checkpoint_version(data) if document.deployed else ABSENT,
         )
 
     def _decoded(self, document: Document) -> Snapshot:

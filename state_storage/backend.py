@@ -24,17 +24,16 @@ class Backend(Protocol):
         """Return the content, or None if the file does not exist."""
 
     def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
-        """Write a file, whatever it holds. Readers see the old or the new content, never a part.
+        """Write a file unconditionally. Readers see the old or the new content, never a part.
 
-        `durable` also guarantees this after a crash of the machine. `forced` is then as in `replace`.
+        `durable` also guarantees this after a machine crash. `forced` is then as in `replace`.
         """
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
-        """Write a file durably if it has the known content; None: if it does not exist. Raises Replaced.
+        """Write a file durably if its content is `known`, or it is absent for None. Raises Replaced.
 
-        The storage decides, so that it does not matter how long a writer was cut off. With `forced` the new
-        content is sure to survive a crash of the machine; without, one within some seconds may bring the old
-        content back.
+        The storage makes the comparison, so a writer's delay does not matter. With `forced`, the new content
+        survives a machine crash. Without it, a crash within some seconds may restore the old content.
         """
 
     def create(self, key: str, data: bytes) -> None:
@@ -65,7 +64,7 @@ class Backend(Protocol):
         """
 
     def touch(self, key: str, *, durable: bool = False) -> bool:
-        """Set a file's write time to now, without a temporary file beside it.
+        """Set a file's modification time to now, without creating a temporary file.
 
         Returns False if the file does not exist. `durable` retries as long as a durable write.
         """
@@ -80,18 +79,18 @@ class Backend(Protocol):
         """
 
     def keeps_versions(self) -> bool:
-        """Return whether earlier contents of files stay by themselves. Asked once."""
+        """Return whether the storage retains earlier versions of files. Called once."""
 
 
 @runtime_checkable
 class RemoteBackend(Backend, Protocol):
-    """A backend whose requests take long: it is worth to send fewer, and several at once."""
+    """A high-latency backend, for which requests should be few and parallel."""
 
     def latest(self, *keys: str) -> tuple[Sequence[str], bytes | None]:
         """Return the keys of the files that exist, oldest first, and the content of the newest."""
 
     def recent(self, key: str) -> bytes | None:
-        """Return the content that was read or written a moment ago; None: it is not known."""
+        """Return the content that was just read or written; None if it is not cached."""
 
 
 def open_backend(url: str, system: System = REAL) -> Backend:

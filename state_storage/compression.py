@@ -17,43 +17,43 @@ _GZIP: Final = b"\x1f\x8b"
 _ZSTD: Final = b"\x28\xb5\x2f\xfd"
 
 
-def pack(data: bytes, compression: Compression) -> bytes:
+def compress(data: bytes, compression: Compression) -> bytes:
     """Return the compressed content of a file."""
-    return _PACKERS[compression](data)
+    return _COMPRESSORS[compression](data)
 
 
-def unpack(data: bytes, place: str) -> bytes:
+def decompress(data: bytes, location: str) -> bytes:
     """Return the uncompressed content of a file. Raises CheckpointRefused if the file is damaged."""
     if data.startswith(_GZIP):
         try:
             return gzip.decompress(data)
         except (OSError, EOFError, zlib.error) as error:
-            raise CheckpointRefused(f"{place}: the gzip-compressed file is corrupt: {error}") from error
-    return _unzstd(data, place) if data.startswith(_ZSTD) else data
+            raise CheckpointRefused(f"{location}: the gzip-compressed file is corrupt: {error}") from error
+    return _decompress_zstd(data, location) if data.startswith(_ZSTD) else data
 
 
-def _unzstd(data: bytes, place: str) -> bytes:
+def _decompress_zstd(data: bytes, location: str) -> bytes:
     import zstandard  # a C extension that few backends need
 
     try:
         # A streaming reader, because a file need not declare its uncompressed size.
         reader = zstandard.ZstdDecompressor().decompressobj()
-        found = bytes(reader.decompress(data))
+        content = bytes(reader.decompress(data))
     except zstandard.ZstdError as error:
-        raise CheckpointRefused(f"{place}: the zstd-compressed file is corrupt: {error}") from error
+        raise CheckpointRefused(f"{location}: the zstd-compressed file is corrupt: {error}") from error
     if not reader.eof:
-        raise CheckpointRefused(f"{place}: the zstd-compressed file is truncated")
-    return found
+        raise CheckpointRefused(f"{location}: the zstd-compressed file is truncated")
+    return content
 
 
-def _zstd(data: bytes) -> bytes:
+def _compress_zstd(data: bytes) -> bytes:
     import zstandard
 
     return bytes(zstandard.ZstdCompressor().compress(data))
 
 
-_PACKERS: Final[dict[Compression, Callable[[bytes], bytes]]] = {
+_COMPRESSORS: Final[dict[Compression, Callable[[bytes], bytes]]] = {
     "none": lambda data: data,
     "gzip": gzip.compress,
-    "zstd": _zstd,
+    "zstd": _compress_zstd,
 }

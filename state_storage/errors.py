@@ -1,4 +1,4 @@
-"""What can go wrong with a stack's files. Messages are for users and contain no secrets."""
+"""Errors about a stack's files. Messages are for users and contain no secrets."""
 
 
 class StackError(Exception):
@@ -22,14 +22,14 @@ class BackendError(StackError):
 
 
 class Replaced(BackendError):
-    """Another process has written a file since it was read. It was left as it is."""
+    """Another process has modified a file since it was read. It was not overwritten."""
 
-    def __init__(self, place: str) -> None:
+    def __init__(self, location: str) -> None:
         super().__init__(
-            f"{place} was modified by another process after it was read; nothing was overwritten; read it "
+            f"{location} was modified by another process after it was read; nothing was overwritten; read it "
             "again and retry"
         )
 
 
 class WaitCanceled(StackError):
-    """Who waited for a stack's lock has given up. Nothing was changed."""
+    """The wait for a stack's lock was canceled. Nothing was changed."""

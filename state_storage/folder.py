@@ -1,4 +1,4 @@
-"""States in a folder."""
+"""The state backend for a local folder."""
 
 import contextlib
 import errno
@@ -11,12 +11,12 @@ from typing import Final
 from urllib.parse import unquote
 
 from state_storage.errors import BackendError, Replaced
-from state_storage.pages import FIRST_PAGE, PAGE, Part
+from state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part
 from state_storage.system import REAL, System
 
-BESIDE: Final = ".attrs"
-"""Suffix of the attribute file that Pulumi's CLI writes beside each file on `file://` backends."""
-_ALWAYS: Final = contextlib.nullcontext()
+ATTRS_SUFFIX: Final = ".attrs"
+"""Suffix of the attribute file that Pulumi's CLI writes for each file on `file://` backends."""
+_UNCONDITIONAL: Final = contextlib.nullcontext()
 
 
 class FileBackend:
@@ -47,67 +47,73 @@ class FileBackend:
             raise BackendError(f"cannot read {self.url}/{key}: {error.strerror}") from error
 
     def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
-        """Write a temporary file beside the target, then rename it."""
+        """Write a temporary file next to the target, then rename it."""
         path = self._path(key)
-        with self._reported("write", key):
-            self._rename(path, self._beside(path), data, durable)
+        with self._translate_errors("write", key):
+            self._write_atomically(path, self._temporary_sibling(path), data, durable)
             if durable and forced:
                 _sync_folder(os.path.dirname(path))
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
-        """Write a temporary file as `write` does. Compare and rename while no other process does."""
+        """Write a temporary file as `write` does, then compare and rename under a lock."""
         path = self._path(key)
-        with self._reported("write", key):
-            self._rename(path, self._beside(path), data, durable=True, only=self._unchanged(key, known))
+        with self._translate_errors("write", key):
+            self._write_atomically(
+                path,
+                self._temporary_sibling(path),
+                data,
+                durable=True,
+                only=self._lock_if_unchanged(key, known),
+            )
             if forced:
                 _sync_folder(os.path.dirname(path))
 
     def is_ordered(self) -> bool:
-        """Whether the folder has locks that all its users see: some shared ones have none."""
+        """Whether the folder supports file locks. Some network file systems do not."""
         try:
             os.makedirs(self._root, exist_ok=True)
-            gate = os.open(self._root, os.O_RDONLY)
+            descriptor = os.open(self._root, os.O_RDONLY)
         except OSError as error:
             raise BackendError(f"cannot open {self.url}: {error.strerror}") from error
         try:
-            fcntl.flock(gate, fcntl.LOCK_SH)
+            fcntl.flock(descriptor, fcntl.LOCK_SH)
         except OSError:
             return False
         finally:
-            os.close(gate)
+            os.close(descriptor)
         return True
 
     def keeps_versions(self) -> bool:
-        """Folders keep none."""
+        """Return False, because folders have no versioning."""
         return False
 
     @contextlib.contextmanager
-    def _unchanged(self, key: str, known: bytes | None) -> Iterator[None]:
-        gate = os.open(self._root, os.O_RDONLY)
+    def _lock_if_unchanged(self, key: str, known: bytes | None) -> Iterator[None]:
+        descriptor = os.open(self._root, os.O_RDONLY)
         try:
-            with contextlib.suppress(OSError):  # some shared folders have no such locks
-                fcntl.flock(gate, fcntl.LOCK_EX)
+            with contextlib.suppress(OSError):  # Some network file systems do not support locks.
+                fcntl.flock(descriptor, fcntl.LOCK_EX)
             if self.read(key) != known:
                 raise Replaced(f"{self.url}/{key}")
             yield
         finally:
-            os.close(gate)
+            os.close(descriptor)
 
     def create(self, key: str, data: bytes) -> None:
-        """Write a temporary file in `.pulumi`, which nobody lists, then rename it.
+        """Write a temporary file in `.pulumi`, which is never listed, then rename it.
 
         Raises BackendError if the file exists.
         """
         path = self._path(key)
-        with self._reported("create", key):
+        with self._translate_errors("create", key):
             if os.path.lexists(path):
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST))
-            self._rename(path, self._temporary(os.path.basename(path)), data, durable=False)
+            self._write_atomically(path, self._temporary(os.path.basename(path)), data, durable=False)
 
     def copy(self, source: str, target: str) -> None:
         """Create a hard link under the second name. Safe because files are replaced, never changed."""
         path = self._path(target)
-        with self._reported("copy", target), contextlib.suppress(FileNotFoundError):
+        with self._translate_errors("copy", target), contextlib.suppress(FileNotFoundError):
             try:
                 self._link(self._path(source), path)
             except FileNotFoundError:
@@ -116,14 +122,14 @@ class FileBackend:
                 self._link_over(self._path(source), path)
 
     def delete(self, key: str) -> None:
-        """Delete the file and the attribute file of Pulumi's CLI beside it."""
-        with self._reported("delete", key):
+        """Delete the file and its attribute file from Pulumi's CLI."""
+        with self._translate_errors("delete", key):
             _unlink(self._path(key))
-            _unlink(self._path(key + BESIDE))
+            _unlink(self._path(key + ATTRS_SUFFIX))
 
     def list(self, folder: str) -> list[str]:
         """Return the names of files and folders directly in a folder."""
-        with self._reported("list", folder):
+        with self._translate_errors("list", folder):
             try:
                 return sorted(os.listdir(self._path(folder)))
             except (FileNotFoundError, NotADirectoryError):
@@ -132,16 +138,18 @@ class FileBackend:
     def pages(self, folder: str, prefix: str = "", after: str = "") -> Iterator[Part]:
         """List the folder once, and read the files' attributes page by page."""
         names = [name for name in self.list(folder) if name.startswith(prefix) and name > after]
-        begin, size = 0, FIRST_PAGE
-        while begin < len(names):
-            part = names[begin : begin + size]
-            begin, size = begin + size, PAGE
-            files = [(name, mark) for name in part if (mark := self._mark(f"{folder}/{name}"))]
-            yield Part(files, begin < len(names))
+        start, size = 0, FIRST_PAGE_SIZE
+        while start < len(names):
+            page_names = names[start : start + size]
+            start, size = start + size, PAGE_SIZE
+            files = [
+                (name, version) for name in page_names if (version := self._version_tag(f"{folder}/{name}"))
+            ]
+            yield Part(files, start < len(names))
 
-    def _mark(self, key: str) -> str:
-        """Return a text that changes with every write of a file. Empty if there is no such file."""
-        with self._reported("read", key), contextlib.suppress(FileNotFoundError):
+    def _version_tag(self, key: str) -> str:
+        """Return a string that changes with every write of a file; empty if it does not exist."""
+        with self._translate_errors("read", key), contextlib.suppress(FileNotFoundError):
             status = os.stat(self._path(key))
             if stat.S_ISREG(status.st_mode):
                 return f"{status.st_mtime_ns:x}-{status.st_ino:x}-{status.st_size:x}"
@@ -149,15 +157,15 @@ class FileBackend:
 
     def modified(self, *keys: str) -> dict[str, float]:
         """Return the modification times."""
-        found: dict[str, float] = {}
+        times: dict[str, float] = {}
         for key in keys:
-            with self._reported("read", key), contextlib.suppress(FileNotFoundError):
-                found[key] = os.stat(self._path(key)).st_mtime
-        return found
+            with self._translate_errors("read", key), contextlib.suppress(FileNotFoundError):
+                times[key] = os.stat(self._path(key)).st_mtime
+        return times
 
     def touch(self, key: str, *, durable: bool = False) -> bool:
-        """Set the modification time to the file system's present time."""
-        with self._reported("touch", key):
+        """Set the modification time to the file system's current time."""
+        with self._translate_errors("touch", key):
             try:
                 os.utime(self._path(key))
             except FileNotFoundError:
@@ -166,11 +174,11 @@ class FileBackend:
 
     def age(self, key: str) -> float | None:
         """Compare the file with a new one, because the server of a shared folder has its own clock."""
-        with self._reported("read", key), contextlib.suppress(FileNotFoundError):
+        with self._translate_errors("read", key), contextlib.suppress(FileNotFoundError):
             written = os.stat(self._path(key)).st_mtime
             probe = self._temporary("clock")
             try:
-                self._put(probe, b"", durable=False)
+                self._write_new_file(probe, b"", durable=False)
                 return max(0.0, os.stat(probe).st_mtime - written)
             finally:
                 _unlink(probe)
@@ -181,22 +189,22 @@ class FileBackend:
         return f"{self._root}/{key}"
 
     def _temporary(self, name: str) -> str:
-        return self._beside(self._path(f".pulumi/{name}"))
+        return self._temporary_sibling(self._path(f".pulumi/{name}"))
 
-    def _beside(self, path: str) -> str:
+    def _temporary_sibling(self, path: str) -> str:
         return f"{path}.{self._system.uuid().hex[:16]}.tmp"
 
-    def _rename(
+    def _write_atomically(
         self,
         path: str,
         temporary: str,
         data: bytes,
         durable: bool,
-        only: contextlib.AbstractContextManager[None] = _ALWAYS,
+        only: contextlib.AbstractContextManager[None] = _UNCONDITIONAL,
     ) -> None:
-        """Write a temporary file, and rename it within a context that may refuse this."""
+        """Write a temporary file, and rename it inside `guard`, which may raise to prevent that."""
         try:
-            self._put(temporary, data, durable)
+            self._write_new_file(temporary, data, durable)
             with only:
                 try:
                     os.replace(temporary, path)
@@ -212,22 +220,22 @@ class FileBackend:
         try:
             os.link(source, target)
         except FileNotFoundError:
-            os.stat(source)  # raises if the source is missing; otherwise the target's folder is
+            os.stat(source)  # Raises if the source is missing. Otherwise the target's folder is missing.
             os.makedirs(os.path.dirname(target), exist_ok=True)
             os.link(source, target)
 
     def _link_over(self, source: str, target: str) -> None:
-        temporary = self._beside(target)
+        temporary = self._temporary_sibling(target)
         try:
             try:
                 os.link(source, temporary)
             except OSError:
-                self._put(temporary, Path(source).read_bytes(), durable=True)
+                self._write_new_file(temporary, Path(source).read_bytes(), durable=True)
             os.replace(temporary, target)
         finally:
             _unlink(temporary)  # os.replace does nothing if both are links to the same file
 
-    def _put(self, path: str, data: bytes, durable: bool) -> None:
+    def _write_new_file(self, path: str, data: bytes, durable: bool) -> None:
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
         try:
             descriptor = os.open(path, flags, 0o600)
@@ -242,7 +250,7 @@ class FileBackend:
                 os.fsync(descriptor)
 
     @contextlib.contextmanager
-    def _reported(self, verb: str, key: str) -> Iterator[None]:
+    def _translate_errors(self, verb: str, key: str) -> Iterator[None]:
         try:
             yield
         except OSError as error:

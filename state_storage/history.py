@@ -51,35 +51,38 @@ class History:
         base = f"{stack.history_folder}/{stack.name}-{stamp}"
         entry = {**entry, "environment": {**entry.get("environment", {}), **self._environment}}
         text = json.dumps(entry, separators=(",", ":"), ensure_ascii=False)
-        ending = f"json{EXTENSIONS[self._compression]}"
-        kept, backup = f"{base}.checkpoint.{ending}", f"{stack.backups_folder}/{stack.name}.{stamp}.{ending}"
+        extension = f"json{EXTENSIONS[self._compression]}"
+        checkpoint_key, backup = (
+            f"{base}.checkpoint.{extension}",
+            f"{stack.backups_folder}/{stack.name}.{stamp}.{extension}",
+        )
         requests = [
-            lambda: self._forget_older(stack, but=f"{stack.name}-{stamp}.history.{ending}"),
-            lambda: self._write(f"{base}.history.{ending}", text.encode()),
-            lambda: self._write(kept, checkpoint),
+            lambda: self._prune(stack, newest=f"{stack.name}-{stamp}.history.{extension}"),
+            lambda: self._write(f"{base}.history.{extension}", text.encode()),
+            lambda: self._write(checkpoint_key, checkpoint),
         ]
         if self._backups and self._requests.is_parallel:
             requests.append(lambda: self._write(backup, checkpoint))
         elif self._backups:
-            requests.append(lambda: self._backend.copy(kept, backup))
+            requests.append(lambda: self._backend.copy(checkpoint_key, backup))
         self._requests(*requests)
 
     def entries(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
         """Return the entries, newest first.
 
-        `page_size` limits their number; 0 returns all. `page` counts from 1. Pages past the end are empty.
-        Entries that a power failure damaged are left out.
+        `page_size` limits their number, and 0 returns all. `page` counts from 1. Pages past the end are
+        empty. Entries that a power failure corrupted are skipped.
         """
         names = self._names(stack)[::-1]
         if page_size > 0:
             start = (max(page, 1) - 1) * page_size
             names = names[start : start + page_size]
         keys = [f"{stack.history_folder}/{name}" for name in names]
-        found = []
+        entries = []
         for key in keys:
             with contextlib.suppress(ValueError, CheckpointRefused):
-                found.append(json.loads(packing.unpack(self._backend.read(key) or b"", key)))
-        return found
+                entries.append(json.loads(packing.decompress(self._backend.read(key) or b"", key)))
+        return entries
 
     def remove(self, stack: StackRef, *, backups: bool) -> None:
         """Delete the stack's entries, and with `backups` its backups."""
@@ -90,22 +93,22 @@ class History:
     def _names(self, stack: StackRef) -> list[str]:
         return [name for name in self._backend.list(stack.history_folder) if _ENTRY.fullmatch(name)]
 
-    def _forget_older(self, stack: StackRef, *, but: str) -> None:
+    def _prune(self, stack: StackRef, *, newest: str) -> None:
         """Delete all entries over the limit, each after its checkpoint and backup.
 
-        `but` is the newest entry, which may be written at this time.
+        `newest` is the latest entry, which may be written concurrently.
         """
         if self._limit is None:
             return
-        names = [name for name in self._names(stack) if name != but]
+        names = [name for name in self._names(stack) if name != newest]
         for name in names[: max(len(names) + 1 - self._limit, 0)]:
-            base, _, ending = name.rpartition(".history.")
+            base, _, extension = name.rpartition(".history.")
             stamp = base.removeprefix(f"{stack.name}-")
             self._requests(
-                partial(self._backend.delete, f"{stack.history_folder}/{base}.checkpoint.{ending}"),
-                partial(self._backend.delete, f"{stack.backups_folder}/{stack.name}.{stamp}.{ending}"),
+                partial(self._backend.delete, f"{stack.history_folder}/{base}.checkpoint.{extension}"),
+                partial(self._backend.delete, f"{stack.backups_folder}/{stack.name}.{stamp}.{extension}"),
             )
             self._backend.delete(f"{stack.history_folder}/{name}")
 
     def _write(self, key: str, data: bytes) -> None:
-        self._backend.write(key, packing.pack(data, self._compression), durable=False)
+        self._backend.write(key, packing.compress(data, self._compression), durable=False)

@@ -15,7 +15,7 @@ from state_storage.system import REAL, System
 
 STACKS: Final = ".pulumi/stacks"
 CHECKPOINT: Final = re.compile(r"(?P<stack>.+)\.json(\.gz|\.zst)?")
-KEY_SECONDS: Final = 60.0
+KEY_CACHE_SECONDS: Final = 60.0
 """Seconds for which the keys of checkpoints are remembered."""
 _SEPARATOR: Final = re.compile(r"[-.]")
 """Characters of names that sort before the `.json` of a file."""
@@ -31,32 +31,36 @@ class ListedStack(NamedTuple):
     """Key of the checkpoint. Empty if unknown."""
 
 
-def listed(backend: Backend, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
+def list_stacks(backend: Backend, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
     """Yield the project's stacks whose names start with `prefix` and sort after `after`, sorted by name."""
     folder = f"{STACKS}/{project}"
-    looked_up: set[str] = set()  # whose files may be yet to come, or that are known not to exist
-    for files, more in backend.pages(folder, prefix, after):
-        found: dict[str, ListedStack] = {}
-        for file, mark in files:
+    looked_up: set[str] = set()  # Stacks whose files may be on a later page, or that are known not to exist.
+    for files, has_more in backend.pages(folder, prefix, after):
+        stacks: dict[str, ListedStack] = {}
+        for file, version in files:
             match = CHECKPOINT.fullmatch(file)
             name = match["stack"] if match else ""
             if name > after and name not in looked_up and is_name(name):
-                single = name not in found
-                found[name] = ListedStack(name, mark, f"{folder}/{file}") if single else _ambiguous(name)
-        unsure: set[str] = set()
-        if more and files:
+                is_unique = name not in stacks
+                stacks[name] = (
+                    ListedStack(name, version, f"{folder}/{file}") if is_unique else _ambiguous(name)
+                )
+        candidates: set[str] = set()
+        if has_more and files:
             last = files[-1][0].rpartition(".json")[0] or files[-1][0]
-            if last in found:
+            if last in stacks:
                 looked_up.add(last)
-                found[last] = _ambiguous(last)
+                stacks[last] = _ambiguous(last)
             shorter = (
-                {last[: match.start()] for match in _SEPARATOR.finditer(last)} - looked_up - found.keys()
+                {last[: match.start()] for match in _SEPARATOR.finditer(last)} - looked_up - stacks.keys()
             )
-            unsure = {name for name in shorter if name > after and name.startswith(prefix) and is_name(name)}
-            looked_up |= unsure
-        for name in sorted(found.keys() | unsure):
-            if name in found:
-                yield found[name]
+            candidates = {
+                name for name in shorter if name > after and name.startswith(prefix) and is_name(name)
+            }
+            looked_up |= candidates
+        for name in sorted(stacks.keys() | candidates):
+            if name in stacks:
+                yield stacks[name]
             elif _exists(backend, StackRef(project, name)):
                 yield _ambiguous(name)
 
@@ -75,11 +79,11 @@ def checkpoint_keys(stack: StackRef) -> list[str]:
     return [stack.checkpoint_key + extension for extension in EXTENSIONS.values()]
 
 
-class Seen:
-    """Remembers the keys of listed, read and written checkpoints for 60 seconds. Thread-safe.
+class CheckpointKeyCache:
+    """Caches the keys of listed, read and written checkpoints for 60 seconds. Thread-safe.
 
-    Not longer, because another process may write the checkpoint with another compression and thus another
-    key.
+    The time is short, because another process may write the checkpoint with another compression and thus
+    another key.
     """
 
     def __init__(self, system: System = REAL) -> None:
@@ -87,16 +91,16 @@ class Seen:
         self._keys: dict[StackRef, tuple[float, str]] = {}
         self._lock = system.lock()
 
-    def note(self, stack: StackRef, key: str) -> None:
+    def remember(self, stack: StackRef, key: str) -> None:
         """Remember a key."""
         now = self._system.monotonic()
         with self._lock:
             self._keys.pop(stack, None)
             self._keys[stack] = now, key
-            while now - next(iter(self._keys.values()))[0] > KEY_SECONDS:
+            while now - next(iter(self._keys.values()))[0] > KEY_CACHE_SECONDS:
                 del self._keys[next(iter(self._keys))]
 
     def key(self, stack: StackRef) -> str:
         """Return the key. Empty if it is unknown or too old."""
-        at, key = self._keys.get(stack, (0.0, ""))
-        return key if self._system.monotonic() - at <= KEY_SECONDS else ""
+        cached_at, key = self._keys.get(stack, (0.0, ""))
+        return key if self._system.monotonic() - cached_at <= KEY_CACHE_SECONDS else ""

@@ -1,11 +1,11 @@
-"""Renewal of locks: a lock file is touched while its holder runs, and grows old after the holder was killed.
+"""Lock leases: a lock file is touched while its holder runs, and ages if the holder is killed.
 
 Each lock file has `leaseSeconds`. The file never gets older than that while the holder runs. Ages are
-measured by the storage's clock, so that clocks of hosts may differ. Most locks are released before their
-first renewal.
+measured by the storage's clock, so host clocks may differ. Most locks are released before their first
+renewal.
 
-A holder that was suspended may have missed its renewals. It checks that the lock still exists before it
-writes again, because another operation may have taken over.
+A suspended holder may have missed its renewals. It checks that the lock still exists before it writes again,
+because another operation may have taken over.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ _RENEW_SECONDS: Final = 10.0
 
 
 class Lease:
-    """A lock that this process holds or is about to take. Thread-safe."""
+    """A lock that this process holds or is about to acquire. Thread-safe."""
 
     def __init__(self, backend: Backend, key: str, system: System = REAL) -> None:
         self._system = system
@@ -76,8 +76,8 @@ class Lease:
         return not self._canceled and self.age > LEASE_SECONDS / 2
 
     def _touch(self, *, durable: bool = False) -> bool:
-        moment = self._system.monotonic()
+        started_at = self._system.monotonic()
         if not self._backend.touch(self._key, durable=durable):
             return False
-        self._touched = moment
+        self._touched = started_at
         return True

@@ -1,9 +1,10 @@
 """Stack locks: one file per holder in the stack's lock folder, as in Pulumi's DIY backend.
 
-Locks do not expire: after a hard kill they stay until they are cancelled. Our lock files have a lease
-(`lock_leases`), so that abandoned ones can be recognized; those of Pulumi's CLI have none. There is no
-compare-and-swap, so that two contenders may both fail. Waiting ones retry after random delays. The CLI takes
-every file in the folder for a lock, so that no other files may be written there.
+Locks do not expire. After a hard kill they stay until they are cancelled. Our lock files have a lease
+(`lock_leases`), so that abandoned ones can be recognized. Those of Pulumi's CLI have none.
+
+There is no compare-and-swap, so two contenders may both fail. Waiters retry after random delays. The CLI
+treats every file in the folder as a lock, so no other files may be written there.
 """
 
 import contextlib
@@ -20,23 +21,23 @@ from typing import Any, Final
 
 from state_storage.backend import Backend
 from state_storage.errors import BackendError, ConcurrentUpdateError, WaitCanceled
-from state_storage.folder import BESIDE
+from state_storage.folder import ATTRS_SUFFIX
 from state_storage.lock_leases import LEASE_SECONDS, Lease
 from state_storage.stack_names import ORGANIZATION, StackRef
 from state_storage.system import REAL, System
 
-_OURS: Final = set[str]()
-"""File names of the locks that this process holds or is about to take, in any backend."""
-os.register_at_fork(after_in_child=_OURS.clear)
+_OWN_LOCKS: Final = set[str]()
+"""File names of the locks that this process holds or is about to acquire, in any backend."""
+os.register_at_fork(after_in_child=_OWN_LOCKS.clear)
 
-_LEASE: Final = "leaseSeconds"
+_LEASE_FIELD: Final = "leaseSeconds"
 """Member of a lock file with the lease in seconds. Pulumi's CLI ignores it."""
 
-_BIRTH: Final = "processBirth"
+_PROCESS_IDENTITY_FIELD: Final = "processBirth"
 """Member that distinguishes the holder from other processes with its process id."""
 
-_FIRST_DELAY: Final = 0.05
-_LONGEST_DELAY: Final = 2.0
+_INITIAL_DELAY_SECONDS: Final = 0.05
+_MAX_DELAY_SECONDS: Final = 2.0
 """Maximum seconds between two checks of a held lock. Each check is one listing."""
 
 
@@ -56,25 +57,25 @@ class StackMutexes:
         self._changed = system.condition()
 
     @contextlib.contextmanager
-    def taken(
-        self, stack: StackRef, timeout: float = 0.0, given_up: Callable[[], bool] = _never
+    def acquire(
+        self, stack: StackRef, timeout: float = 0.0, is_canceled: Callable[[], bool] = _never
     ) -> Iterator[None]:
-        """Hold the stack. Waits at most `timeout` seconds, then raises ConcurrentUpdateError.
+        """Hold the stack's mutex. Waits at most `timeout` seconds, then raises ConcurrentUpdateError.
 
-        Raises WaitCanceled as soon as `given_up` returns True while waiting.
+        Raises WaitCanceled as soon as `is_canceled` returns True while waiting.
         """
         deadline = self._system.monotonic() + timeout
         with self._changed:
             while stack in self._busy:
-                if given_up():
-                    raise _canceled(stack)
+                if is_canceled():
+                    raise _canceled_error(stack)
                 remaining = deadline - self._system.monotonic()
                 if remaining <= 0:
                     raise ConcurrentUpdateError(
                         f"the stack is currently locked by 1 lock(s): another operation on {stack} is "
                         "running in this process. Wait for it to finish"
                     )
-                self._changed.wait(min(remaining, _LONGEST_DELAY))
+                self._changed.wait(min(remaining, _MAX_DELAY_SECONDS))
             self._busy.add(stack)
         try:
             yield
@@ -85,7 +86,7 @@ class StackMutexes:
 
 
 @contextlib.contextmanager
-def held(
+def acquire_lock(
     backend: Backend,
     stack: StackRef,
     timeout: float = 0.0,
@@ -94,15 +95,15 @@ def held(
 ) -> Iterator[Lease]:
     """Hold the stack's lock. The holder must confirm the lease before each write.
 
-    Waits at most `timeout` seconds, then raises ConcurrentUpdateError with the owners. Raises WaitCanceled
-    as soon as `given_up` returns True while waiting.
+    Waits at most `timeout` seconds, then raises ConcurrentUpdateError with the owners. Raises WaitCanceled as
+    soon as `is_canceled` returns True while waiting.
     """
     name = f"{system.uuid()}.json"
     key = f"{stack.locks_folder}/{name}"
     lease = Lease(backend, key, system)
-    _OURS.add(name)
+    _OWN_LOCKS.add(name)
     try:
-        _wait_for(backend, stack, name, system.monotonic() + timeout, given_up, system)
+        _acquire_with_retries(backend, stack, name, system.monotonic() + timeout, given_up, system)
         lease.begin()
         try:
             yield lease
@@ -114,50 +115,50 @@ def held(
         lease.end()
         backend.delete(key)
     finally:
-        _OURS.discard(name)
+        _OWN_LOCKS.discard(name)
 
 
-def _wait_for(
+def _acquire_with_retries(
     backend: Backend,
     stack: StackRef,
     name: str,
     deadline: float,
-    given_up: Callable[[], bool],
+    is_canceled: Callable[[], bool],
     system: System,
 ) -> None:
-    delay, look_first = _FIRST_DELAY, False
+    delay, check_first = _INITIAL_DELAY_SECONDS, False
     while True:
         try:
-            return _take(backend, stack, name, system, look_first=look_first)
+            return _try_acquire(backend, stack, name, system, check_first=check_first)
         except ConcurrentUpdateError as error:
-            if given_up():
-                raise _canceled(stack) from error
+            if is_canceled():
+                raise _canceled_error(stack) from error
             remaining = deadline - system.monotonic()
             if remaining <= 0:
                 raise
         # Random delays, because contenders with equal delays would collide for ever.
         system.sleep(min(remaining, delay * system.random.uniform(0.5, 1.0)))
-        delay, look_first = min(2 * delay, _LONGEST_DELAY), True
+        delay, check_first = min(2 * delay, _MAX_DELAY_SECONDS), True
 
 
-def _canceled(stack: StackRef) -> WaitCanceled:
+def _canceled_error(stack: StackRef) -> WaitCanceled:
     return WaitCanceled(
         f"the operation on {stack} was canceled while it waited for the stack's lock; nothing was changed"
     )
 
 
-def _take(backend: Backend, stack: StackRef, name: str, system: System, *, look_first: bool) -> None:
+def _try_acquire(backend: Backend, stack: StackRef, name: str, system: System, *, check_first: bool) -> None:
     """Write the lock file, and remove it again if there are others.
 
-    Who waits looks first, so that it does not get in the way of others. Most locks are free: the first try
-    saves that request.
+    A waiter checks first, so that it does not disturb other contenders. The first attempt skips that request,
+    because most locks are free.
     """
-    if look_first:
-        refuse_if_locked(backend, stack, own=name)
+    if check_first:
+        raise_if_locked(backend, stack, own_name=name)
     key = f"{stack.locks_folder}/{name}"
     try:
         backend.create(key, _content(system.now()))
-        refuse_if_locked(backend, stack, own=name)
+        raise_if_locked(backend, stack, own_name=name)
     except BaseException:
         backend.delete(key)
         raise
@@ -180,8 +181,8 @@ def break_abandoned(backend: Backend, stack: StackRef, older_than_seconds: float
     """Delete the locks of holders that no longer run, and return their number.
 
     A lock is abandoned if its holder was a process of this host that has ended, if it is older than its lease
-    and the holder is not known to run, or if it is older than `older_than_seconds`. The lease of an empty or
-    broken file is 60 seconds: whoever began to write it was killed, or the machine lost power.
+    and the holder is not known to run, or if it is older than `older_than_seconds`. An empty or corrupt file
+    has a lease of 60 seconds, because its writer was killed or lost power.
     """
     abandoned = [
         name for name in _names(backend, stack) if _is_abandoned(backend, stack, name, older_than_seconds)
@@ -193,59 +194,61 @@ def break_abandoned(backend: Backend, stack: StackRef, older_than_seconds: float
 
 def _names(backend: Backend, stack: StackRef) -> list[str]:
     """Return the names of the lock files, without the attribute files of Pulumi's CLI."""
-    return [name for name in backend.list(stack.locks_folder) if not name.endswith(BESIDE)]
+    return [name for name in backend.list(stack.locks_folder) if not name.endswith(ATTRS_SUFFIX)]
 
 
 def _is_abandoned(backend: Backend, stack: StackRef, name: str, older_than_seconds: float) -> bool:
-    if name in _OURS:
+    if name in _OWN_LOCKS:
         return False
     key = f"{stack.locks_folder}/{name}"
-    lease = _lease(backend.read(key) or b"")
+    lease = _lease_seconds(backend.read(key) or b"")
     if not lease:
         return True
     age = backend.age(key)
     return age is not None and age > min(older_than_seconds, lease)
 
 
-def _lease(content: bytes) -> float:
+def _lease_seconds(content: bytes) -> float:
     """Return the seconds for which a lock counts as held after its last touch; 0 if its holder has ended."""
     try:
         lock = json.loads(content)
     except ValueError:
         return LEASE_SECONDS
     try:
-        lives = _lives(lock) if lock["hostname"] == socket.gethostname() else None
-        if lives is False:
+        is_alive = _is_holder_alive(lock) if lock["hostname"] == socket.gethostname() else None
+        if is_alive is False:
             return 0.0
         # The lease of a running process never counts as expired, because the clock may have been set forward.
-        return math.inf if lives else float(lock.get(_LEASE, math.inf))
+        return math.inf if is_alive else float(lock.get(_LEASE_FIELD, math.inf))
     except (ValueError, KeyError, TypeError):
-        return math.inf  # complete, but written by a program that is not known
+        return math.inf  # The file is complete, but was written by an unknown program.
 
 
-def _lives(lock: Mapping[str, Any]) -> bool | None:
+def _is_holder_alive(lock: Mapping[str, Any]) -> bool | None:
     """Return whether a lock holder on this host runs; None if another process may have its process id."""
     pid = int(lock["pid"])
     if pid == os.getpid():
-        return False  # left by a process with our id before a restart of this host or container
-    found, known = birth(pid), lock.get(_BIRTH)
-    if found and known:
-        return bool(found == known)
-    return None if found is not None else False
+        return False  # Left by a process with our ID before this host or container restarted.
+    current, recorded = process_identity(pid), lock.get(_PROCESS_IDENTITY_FIELD)
+    if current and recorded:
+        return bool(current == recorded)
+    return None if current is not None else False
 
 
-def refuse_if_locked(backend: Backend, stack: StackRef, own: str = "") -> None:
-    """Raise ConcurrentUpdateError, which names the holders, if there are locks but one's own."""
-    others = [name for name in _names(backend, stack) if name != own]
-    if others:
-        owners = "".join(f"\n  {_owner(backend, f'{stack.locks_folder}/{name}')}" for name in others)
+def raise_if_locked(backend: Backend, stack: StackRef, own_name: str = "") -> None:
+    """Raise ConcurrentUpdateError with the holders if any lock other than `own_name` exists."""
+    other_locks = [name for name in _names(backend, stack) if name != own_name]
+    if other_locks:
+        owners = "".join(
+            f"\n  {_describe_owner(backend, f'{stack.locks_folder}/{name}')}" for name in other_locks
+        )
         raise ConcurrentUpdateError(
-            f"the stack is currently locked by {len(others)} lock(s). Either wait for the other process(es) "
+            f"the stack is currently locked by {len(other_locks)} lock(s). Either wait for the other process(es) "
             f"to end or delete the lock file with the command `cancel`.{owners}"
         )
 
 
-def _owner(backend: Backend, key: str) -> str:
+def _describe_owner(backend: Backend, key: str) -> str:
     try:
         lock = json.loads(backend.read(key) or b"{}")
         return (
@@ -257,14 +260,19 @@ def _owner(backend: Backend, key: str) -> str:
 
 
 def _content(now: datetime.datetime) -> bytes:
-    times = {"timestamp": f"{now:%Y-%m-%dT%H:%M:%S.%f}000Z", _LEASE: LEASE_SECONDS}
+    times = {"timestamp": f"{now:%Y-%m-%dT%H:%M:%S.%f}000Z", _LEASE_FIELD: LEASE_SECONDS}
     return json.dumps({**_holder(os.getpid()), **times}, separators=(",", ":")).encode()
 
 
 @functools.cache
 def _holder(pid: int) -> Mapping[str, Any]:
     """Return the description of this process. Keyed by its id, because a forked process has another."""
-    return {"pid": pid, "username": _user(), "hostname": socket.gethostname(), _BIRTH: birth(pid)}
+    return {
+        "pid": pid,
+        "username": _user(),
+        "hostname": socket.gethostname(),
+        _PROCESS_IDENTITY_FIELD: process_identity(pid),
+    }
 
 
 def _user() -> str:
@@ -282,10 +290,10 @@ _ENDED: Final = ("Z", "X")
 """States of processes that have ended but were not waited for."""
 
 
-def birth(pid: int) -> str | None:
-    """Return a text that is unique for this run of the process on this host.
+def process_identity(pid: int) -> str | None:
+    """Return a string that uniquely identifies a process on this host.
 
-    None if no process has the id.
+    Returns None if no process has the ID.
     """
     with contextlib.suppress(OSError):
         # The second field is the program's name in brackets, which may contain anything. See

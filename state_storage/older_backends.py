@@ -15,7 +15,7 @@ def with_replace(backend: Backend) -> Backend:
 
 
 class _ReplaceByWrite:
-    """Compares and writes in two steps. The stack's lock keeps other writers out, as it did then."""
+    """Compares and writes in two steps. The stack's lock excludes other writers, as before 0.2.0."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend

@@ -1,4 +1,4 @@
-"""Sends requests in parallel that do not depend on each other."""
+"""Sends independent requests in parallel."""
 
 import contextlib
 from collections.abc import Callable
@@ -11,52 +11,52 @@ _THREADS: Final = 32
 
 
 class ParallelRequests:
-    """Carries out requests to a backend, in parallel or in order. Thread-safe.
+    """Runs requests to a backend, in parallel or sequentially. Thread-safe.
 
-    A request to a bucket takes 20 to 50 ms, one to a folder less than handing it to a thread.
+    A request to a bucket takes 20 to 50 ms. One to a folder is faster than handing it to a thread.
     """
 
     def __init__(self, *, is_parallel: bool, system: System = REAL) -> None:
         self.is_parallel = is_parallel
         self._threads = system.executor(_THREADS, "engine-storage") if is_parallel else None
 
-    def begin(self, request: Callable[[], object]) -> Future[object]:
-        """Begin a request beside those that follow, or carry it out if requests are not parallel.
+    def submit(self, request: Callable[[], object]) -> Future[object]:
+        """Start a request in the background, or run it now if requests are sequential.
 
-        The result raises its error.
+        The returned future raises its error.
         """
         if self._threads is not None:
-            with contextlib.suppress(RuntimeError):  # the program is ending
+            with contextlib.suppress(RuntimeError):  # The interpreter is shutting down.
                 return self._threads.submit(request)
-        ended = Future[object]()
+        future = Future[object]()
         try:
-            ended.set_result(request())
+            future.set_result(request())
         except Exception as error:
-            ended.set_exception(error)
-        return ended
+            future.set_exception(error)
+        return future
 
     def __call__(self, *requests: Callable[[], object]) -> None:
-        """Return when all requests have ended. Raises the first error.
+        """Run all requests and wait for them. Raises the first error.
 
-        The first one is carried out by the caller's thread. Only that one may call this again: if all threads
-        waited for others, they would wait forever.
+        The first request runs in the caller's thread. Only that one may call this again, because nested calls
+        from pool threads could deadlock.
         """
         if self._threads is None:
             for request in requests:
                 request()
             return
-        first, *others = requests
+        first, *remaining = requests
         running: list[Future[object]] = []
-        left = [first]
-        for request in others:
+        inline = [first]
+        for request in remaining:
             try:
                 running.append(self._threads.submit(request))
-            except RuntimeError:  # the program is ending: threads finish their work, and take no more
-                left.append(request)
+            except RuntimeError:  # The interpreter is shutting down, so the pool accepts no new work.
+                inline.append(request)
         try:
-            for request in left:
+            for request in inline:
                 request()
         finally:
-            errors = [one.exception() for one in running]
+            errors = [future.exception() for future in running]
         for error in filter(None, errors):
             raise error

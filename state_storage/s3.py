@@ -1,8 +1,8 @@
-"""States in a bucket of S3 or of a compatible server such as MinIO.
+"""The state backend for S3 and compatible servers such as MinIO.
 
-The keys are those of Pulumi's s3:// backend, so that both can use the same bucket. Objects are written as a
-whole, and readers see a write as soon as S3 has confirmed it. This module imports boto3, and
-`backend.open_backend` imports this module only for s3:// addresses.
+The keys are those of Pulumi's s3:// backend, so both can use the same bucket. Objects are written atomically,
+and readers see a write as soon as S3 has confirmed it. This module imports boto3, so `backend.open_backend`
+imports it only for s3:// URLs.
 """
 
 import contextlib
@@ -23,12 +23,12 @@ from botocore.loaders import create_loader
 
 from state_storage import s3_address, s3_contention
 from state_storage.errors import BackendError, Replaced
-from state_storage.pages import FIRST_PAGE, PAGE, Part, oldest_first
+from state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part, oldest_first
 from state_storage.s3_address import S3Address
 from state_storage.s3_cache import ObjectCache
 from state_storage.s3_client import S3Client, is_absent, is_unsupported
 from state_storage.s3_contention import IfMatch
-from state_storage.s3_retries import ATTEMPTS, RETRIES, error_code, send
+from state_storage.s3_retries import ATTEMPTS, RETRY_MODE, error_code, send
 from state_storage.system import REAL, System, Thread
 
 CONNECT_TIMEOUT: Final = 5.0
@@ -39,12 +39,12 @@ READ_TIMEOUT: Final = 30.0
 
 
 CONNECTIONS: Final = 64
-"""Maximum number of kept connections, for all threads."""
+"""Maximum number of pooled connections, for all threads."""
 
 _STYLES: Final = {None: "auto", True: "path", False: "virtual"}
 """`auto` means `path` with an endpoint, otherwise the style that fits the bucket's name."""
 _USER_AGENT: Final = "knative-lambda-engine"
-"""A fixed text, because botocore takes half a millisecond to compose one for each request."""
+"""A fixed string, because botocore takes half a millisecond to compose one for each request."""
 _HINTS: Final = {
     "NoSuchBucket": "create the bucket first, or correct the URL",
     "AccessDenied": "the credentials need s3:ListBucket on the bucket, and s3:GetObject, s3:PutObject and "
@@ -54,11 +54,13 @@ _HINTS: Final = {
     "PermanentRedirect": "specify the bucket's region: ?region=…",
     "AuthorizationHeaderMalformed": "specify the bucket's region: ?region=…",
 }
-_TRUNCATED: Final = 256
+_MAX_ERROR_LENGTH: Final = 256
 _CONDITIONAL_DELAYS: Final = (0.0, 0.0, 0.2, 1.0)
-"""Seconds before each attempt of a write that is refused although the object has not changed."""
-_NOT_TOLD: Final = frozenset(("AccessDenied", "NotImplemented", "MethodNotAllowed", "403", "501", "405"))
-"""Errors of storages that do not tell whether they keep versions."""
+"""Delays before each attempt of a write that is rejected although the object has not changed."""
+_VERSIONING_UNKNOWN_CODES: Final = frozenset(
+    ("AccessDenied", "NotImplemented", "MethodNotAllowed", "403", "501", "405")
+)
+"""Errors of storages that do not report their versioning status."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -74,15 +76,15 @@ class S3Backend:
         self._address = s3_address.parse(url)
         self._cache = ObjectCache(system)
         self._is_conditional = True
-        """Whether the storage heeds If-Match and If-None-Match, as far as is known."""
-        # AWS heeds it; others are tried when it is needed first.
+        """Whether the storage honours If-Match and If-None-Match, as far as is known."""
+        # AWS supports it. Other storages are tested on first use.
         self._if_match = None if self._address.endpoint else IfMatch(there=True, gone=True)
         self._is_ordered = None if self._address.endpoint else True
-        self._trial: Thread | None = None
+        self._probe_thread: Thread | None = None
         self._was_trusted = False
         """Whether `is_ordered` has returned True, so that callers may write without a lock."""
         self._keeps_versions: bool | None = None
-        with _reported("open", self._address.url):
+        with _as_backend_error("open", self._address.url):
             try:
                 session = _session(self._address)
                 self.client = _client(self._address, session)
@@ -103,7 +105,7 @@ class S3Backend:
             connect=CONNECT_TIMEOUT,
             read=READ_TIMEOUT,
             plain=_is_plain(self._address),
-            written=self._encryption,
+            write_options=self._encryption,
             system=system,
         )
 
@@ -114,16 +116,16 @@ class S3Backend:
 
     def read(self, key: str) -> bytes | None:
         """Return the object's content, or None if it does not exist."""
-        with self._reported("read", key):
-            found = self._s3.tagged(self._address.bucket, self._key(key))
-        if found is None:
+        with self._translate_errors("read", key):
+            result = self._s3.get_with_etag(self._address.bucket, self._key(key))
+        if result is None:
             return None
-        self._cache.put(key, *found)
-        return found[0]
+        self._cache.put(key, *result)
+        return result[0]
 
     def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
         """Put the object. `durable` retries for 30 more seconds."""
-        with self._reported("write", key):
+        with self._translate_errors("write", key):
             self._send(lambda: self._s3.put(self._address.bucket, self._key(key), data), durable=durable)
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
@@ -131,10 +133,10 @@ class S3Backend:
 
         Where conditional writes do not work, the comparison and the write are two requests.
         """
-        with self._reported("write", key):
-            self._send(lambda: self._cache.put(key, data, self._replaced(key, data, known)), durable=True)
+        with self._translate_errors("write", key):
+            self._send(lambda: self._cache.put(key, data, self._replace_once(key, data, known)), durable=True)
 
-    def _replaced(self, key: str, data: bytes, known: bytes | None) -> str:
+    def _replace_once(self, key: str, data: bytes, known: bytes | None) -> str:
         """Put the object once, and return its ETag."""
         if self._is_conditional:
             etag = self._put_conditionally(key, data, known)
@@ -143,34 +145,34 @@ class S3Backend:
             if etag is not None:
                 return etag
             self._disable_conditions(key)
-        place = self._address.bucket, self._key(key)
-        if self._s3.get(*place) not in (known, data):
+        location = self._address.bucket, self._key(key)
+        if self._s3.get(*location) not in (known, data):
             raise Replaced(f"{self.url}/{key}")
-        return self._s3.put(*place, data)
+        return self._s3.put(*location, data)
 
     def _put_conditionally(self, key: str, data: bytes, known: bytes | None) -> str | None:
         """Put the object and return its ETag; None if the storage's conditions do not work."""
-        place = self._address.bucket, self._key(key)
+        location = self._address.bucket, self._key(key)
         tag = None if known is None else self._cache.etag(key, known)
         for delay in _CONDITIONAL_DELAYS:
             if delay:
                 self._system.sleep(delay)
-            if tag and not self._heeded().there:
+            if tag and not self._if_match_support().there:
                 return None
-            if tag and not self._heeded().gone and self._s3.tagged(*place) is None:
+            if tag and not self._if_match_support().gone and self._s3.get_with_etag(*location) is None:
                 raise Replaced(f"{self.url}/{key}")
             try:
-                new = self._s3.replace(*place, data, tag and self._heeded().format(tag))
+                new_etag = self._s3.replace(*location, data, tag and self._if_match_support().format(tag))
             except ClientError as error:
                 if is_unsupported(error):
                     return None
                 raise
-            if new is not None:
-                return new
-            found, tag = self._s3.tagged(*place) or (None, None)
-            if found == data:  # the answer to an earlier try was lost
+            if new_etag is not None:
+                return new_etag
+            current, tag = self._s3.get_with_etag(*location) or (None, None)
+            if current == data:  # The response to an earlier attempt was lost.
                 return tag or ""
-            if found != known:
+            if current != known:
                 raise Replaced(f"{self.url}/{key}")
         return None
 
@@ -180,7 +182,7 @@ class S3Backend:
         if before is None or not before.there:
             return False
         self._if_match = None
-        after = self._heeded()
+        after = self._if_match_support()
         return after.there and after.quoted != before.quoted
 
     def _disable_conditions(self, key: str) -> None:
@@ -198,16 +200,18 @@ class S3Backend:
         """See Backend. AWS is trusted. Other storage is tested in the background, from the first call."""
         if not self._is_conditional:
             return False
-        if self._is_ordered is None and not (self._trial and self._trial.is_alive()):
-            self._trial = self._system.spawn(self._try_order, "storage-trial")
+        if self._is_ordered is None and not (self._probe_thread and self._probe_thread.is_alive()):
+            self._probe_thread = self._system.spawn(self._probe_conditional_writes, "storage-trial")
         is_ordered = self._is_ordered
         self._was_trusted |= bool(is_ordered)
         return is_ordered
 
-    def _try_order(self) -> None:
+    def _probe_conditional_writes(self) -> None:
         folder = self._key(".pulumi/tried/")
-        with contextlib.suppress(ClientError, BotoCoreError):  # the next call tries again
-            failed = s3_contention.unheeded(self._s3, self._address.bucket, folder, system=self._system)
+        with contextlib.suppress(ClientError, BotoCoreError):  # The next call tries again.
+            failed = s3_contention.find_broken_conditions(
+                self._s3, self._address.bucket, folder, system=self._system
+            )
             self._is_ordered = not failed
             if failed:
                 _LOG.warning(
@@ -217,24 +221,24 @@ class S3Backend:
                 )
 
     def keeps_versions(self) -> bool:
-        """See Backend. Who may not ask keeps copies as if there were none."""
+        """See Backend. Without permission to check, versioning is assumed to be off."""
         if self._keeps_versions is None:
-            with self._reported("read", "versioning"):
+            with self._translate_errors("read", "versioning"):
                 try:
-                    found = self.client.get_bucket_versioning(Bucket=self._address.bucket)
+                    versioning = self.client.get_bucket_versioning(Bucket=self._address.bucket)
                 except ClientError as error:
-                    if error_code(error) not in _NOT_TOLD:
+                    if error_code(error) not in _VERSIONING_UNKNOWN_CODES:
                         raise
-                    found = {}
-            self._keeps_versions = found.get("Status") == "Enabled"
+                    versioning = {}
+            self._keeps_versions = versioning.get("Status") == "Enabled"
         return self._keeps_versions
 
-    def _heeded(self) -> IfMatch:
-        found = self._if_match
-        if found is None:
+    def _if_match_support(self) -> IfMatch:
+        support = self._if_match
+        if support is None:
             key = self._key(f".pulumi/{self._system.uuid().hex}.tried")
-            found = self._if_match = s3_contention.if_match(self._s3, self._address.bucket, key)
-        return found
+            support = self._if_match = s3_contention.probe_if_match(self._s3, self._address.bucket, key)
+        return support
 
     def _send(self, request: Callable[[], object], *, durable: bool) -> None:
         send(request, durable=durable, system=self._system)
@@ -248,25 +252,28 @@ class S3Backend:
 
     def copy(self, source: str, target: str) -> None:
         """Copy the object on the server."""
-        with self._reported("copy", target):
+        with self._translate_errors("copy", target):
             bucket = self._address.bucket
             self._s3.copy((bucket, self._key(source)), (bucket, self._key(target)))
 
     def delete(self, key: str) -> None:
-        """Delete the object. S3 responds alike if it does not exist."""
-        with self._reported("delete", key):
+        """Delete the object. S3 also succeeds if it does not exist."""
+        with self._translate_errors("delete", key):
             self._s3.delete(self._address.bucket, self._key(key))
 
     def list(self, folder: str) -> list[str]:
         """Return the names of objects and common prefixes directly under a prefix."""
-        with self._reported("list", folder):
+        with self._translate_errors("list", folder):
             return sorted(self._s3.names(self._address.bucket, f"{self._key(folder)}/"))
 
     def pages(self, folder: str, prefix: str = "", after: str = "") -> Iterator[Part]:
         """Request one page of the listing at a time."""
         start = f"{self._key(folder)}/"
-        first: dict[str, Any] = {"MaxKeys": FIRST_PAGE, **({"StartAfter": start + after} if after else {})}
-        with self._reported("list", folder):
+        first: dict[str, Any] = {
+            "MaxKeys": FIRST_PAGE_SIZE,
+            **({"StartAfter": start + after} if after else {}),
+        }
+        with self._translate_errors("list", folder):
             for page in self._pages(start + prefix, **first):
                 files = [
                     (entry["Key"][len(start) :], f"{entry['ETag']}{entry['LastModified']}")
@@ -276,36 +283,36 @@ class S3Backend:
                     yield Part(files, bool(page.get("IsTruncated")))
 
     def modified(self, *keys: str) -> dict[str, float]:
-        """Return the times of the last write, by one listing with the shortest key as prefix.
+        """Return the modification times, with one listing whose prefix is the shortest key.
 
-        Meant for keys with a common beginning, such as those of a checkpoint. Others need one listing each.
+        This suits keys with a common prefix, such as those of a checkpoint. Other keys need one listing each.
         """
-        return {key: written for key, (written, _) in self._listed(*keys).items()}
+        return {key: written for key, (written, _) in self._list_objects(*keys).items()}
 
     def latest(self, *keys: str) -> tuple[Sequence[str], bytes | None]:
-        """Request the newest object only if it is not known by its ETag."""
-        listed = self._listed(*keys)
-        found = oldest_first({key: written for key, (written, _) in listed.items()})
-        if not found:
+        """Download the newest object only if its ETag is not cached."""
+        objects = self._list_objects(*keys)
+        existing = oldest_first({key: written for key, (written, _) in objects.items()})
+        if not existing:
             return [], None
-        newest = found[-1]
-        known = self._cache.get(newest, listed[newest][1])
-        return found, self.read(newest) if known is None else known
+        newest = existing[-1]
+        cached = self._cache.get(newest, objects[newest][1])
+        return existing, self.read(newest) if cached is None else cached
 
-    def _listed(self, *keys: str) -> dict[str, tuple[float, str]]:
+    def _list_objects(self, *keys: str) -> dict[str, tuple[float, str]]:
         """Return the write times and ETags of the objects that exist, in the order of the keys."""
-        wanted = {self._key(key): key for key in keys}
-        shortest = min(wanted, key=len)
-        if not all(key.startswith(shortest) for key in wanted):
-            return {name: entry for key in keys for name, entry in self._listed(key).items()}
-        found: dict[str, tuple[float, str]] = {}
-        with self._reported("list", wanted[shortest]):
+        by_full_key = {self._key(key): key for key in keys}
+        shortest = min(by_full_key, key=len)
+        if not all(key.startswith(shortest) for key in by_full_key):
+            return {name: entry for key in keys for name, entry in self._list_objects(key).items()}
+        objects: dict[str, tuple[float, str]] = {}
+        with self._translate_errors("list", by_full_key[shortest]):
             for page in self._pages(shortest):
                 for entry in page.get("Contents", ()):
-                    if entry["Key"] in wanted:
+                    if entry["Key"] in by_full_key:
                         written = datetime.datetime.fromisoformat(entry["LastModified"])
-                        found[wanted[entry["Key"]]] = written.timestamp(), entry["ETag"]
-        return {key: found[key] for key in keys if key in found}
+                        objects[by_full_key[entry["Key"]]] = written.timestamp(), entry["ETag"]
+        return {key: objects[key] for key in keys if key in objects}
 
     def recent(self, key: str) -> bytes | None:
         """See RemoteBackend."""
@@ -313,9 +320,9 @@ class S3Backend:
 
     def touch(self, key: str, *, durable: bool = False) -> bool:
         """Copy the object onto itself on the server."""
-        place = {"Bucket": self._address.bucket, "Key": self._key(key)}
-        options = {**place, "CopySource": place, "MetadataDirective": "REPLACE", **self._encryption}
-        with self._reported("touch", key):
+        location = {"Bucket": self._address.bucket, "Key": self._key(key)}
+        options = {**location, "CopySource": location, "MetadataDirective": "REPLACE", **self._encryption}
+        with self._translate_errors("touch", key):
             try:
                 self._send(lambda: self.client.copy_object(**options), durable=durable)
             except ClientError as error:
@@ -326,26 +333,26 @@ class S3Backend:
 
     def age(self, key: str) -> float | None:
         """Compare the object's write time with the time of the server's response."""
-        with self._reported("read", key):
+        with self._translate_errors("read", key):
             try:
-                answer = self.client.head_object(Bucket=self._address.bucket, Key=self._key(key))
+                response = self.client.head_object(Bucket=self._address.bucket, Key=self._key(key))
             except ClientError as error:
                 if is_absent(error):
                     return None
                 raise
-        written = answer["LastModified"]
-        now = answer["ResponseMetadata"]["HTTPHeaders"].get("date", written)
-        passed = email.utils.parsedate_to_datetime(now) - email.utils.parsedate_to_datetime(written)
-        return max(0.0, passed.total_seconds())
+        written = response["LastModified"]
+        now = response["ResponseMetadata"]["HTTPHeaders"].get("date", written)
+        elapsed = email.utils.parsedate_to_datetime(now) - email.utils.parsedate_to_datetime(written)
+        return max(0.0, elapsed.total_seconds())
 
     def _key(self, key: str) -> str:
         return self._address.prefix + key
 
     def _pages(self, prefix: str, **first: Any) -> Iterator[dict[str, Any]]:
-        return self._s3.pages(self._address.bucket, prefix, first, Delimiter="/", MaxKeys=PAGE)
+        return self._s3.pages(self._address.bucket, prefix, first, Delimiter="/", MaxKeys=PAGE_SIZE)
 
-    def _reported(self, verb: str, key: str) -> contextlib.AbstractContextManager[None]:
-        return _reported(verb, f"{self.url}/{key}")
+    def _translate_errors(self, verb: str, key: str) -> contextlib.AbstractContextManager[None]:
+        return _as_backend_error(verb, f"{self.url}/{key}")
 
 
 def _is_plain(address: S3Address) -> bool:
@@ -356,7 +363,7 @@ def _is_plain(address: S3Address) -> bool:
 def _session(address: S3Address) -> botocore.session.Session:
     session = botocore.session.Session(profile=address.profile)
     session.register_component("data_loader", _loader(session.get_config_variable("data_path")))
-    # Times stay texts: parsing them takes most of the time that a long listing takes.
+    # Timestamps stay strings, because parsing them dominates the time of a long listing.
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     return session
 
@@ -386,7 +393,7 @@ def _config(address: S3Address) -> Config:
         "connect_timeout": CONNECT_TIMEOUT,
         "read_timeout": READ_TIMEOUT,
         "max_pool_connections": CONNECTIONS,
-        "retries": {"mode": RETRIES, "total_max_attempts": ATTEMPTS},
+        "retries": {"mode": RETRY_MODE, "total_max_attempts": ATTEMPTS},
         "tcp_keepalive": True,
         "user_agent": _USER_AGENT,
         "s3": {
@@ -395,36 +402,36 @@ def _config(address: S3Address) -> Config:
         },
         "use_dualstack_endpoint": address.dualstack or None,
         "use_fips_endpoint": address.fips or None,
-        "request_checksum_calculation": address.request_checksums or _spared_checksums(address),
+        "request_checksum_calculation": address.request_checksums or _default_checksum_mode(address),
         "response_checksum_validation": address.response_checksums,
         "signature_version": UNSIGNED if address.anonymous else None,
     }
     return Config(**{name: value for name, value in options.items() if value is not None})
 
 
-def _spared_checksums(address: S3Address) -> str | None:
+def _default_checksum_mode(address: S3Address) -> str | None:
     # Servers other than AWS often reject the checksums that newer SDKs send by default.
     configured = os.environ.get("AWS_REQUEST_CHECKSUM_CALCULATION")
     return "when_required" if address.endpoint and not configured else None
 
 
 @contextlib.contextmanager
-def _reported(verb: str, place: str) -> Iterator[None]:
+def _as_backend_error(verb: str, location: str) -> Iterator[None]:
     try:
         yield
     except ClientError as error:
-        raise BackendError(f"cannot {verb} {place}: {_reason(error)}") from error
+        raise BackendError(f"cannot {verb} {location}: {_reason(error)}") from error
     except NoCredentialsError as error:
         raise BackendError(
-            f"cannot {verb} {place}: no AWS credentials were found; set AWS_ACCESS_KEY_ID and "
+            f"cannot {verb} {location}: no AWS credentials were found; set AWS_ACCESS_KEY_ID and "
             "AWS_SECRET_ACCESS_KEY, or specify a profile: ?profile=…"
         ) from error
     except BotoCoreError as error:
-        raise BackendError(f"cannot {verb} {place}: {str(error)[:_TRUNCATED]}") from error
+        raise BackendError(f"cannot {verb} {location}: {str(error)[:_MAX_ERROR_LENGTH]}") from error
 
 
 def _reason(error: ClientError) -> str:
     code = error_code(error)
-    message = str(error.response.get("Error", {}).get("Message", ""))[:_TRUNCATED]
+    message = str(error.response.get("Error", {}).get("Message", ""))[:_MAX_ERROR_LENGTH]
     hint = f" ({_HINTS[code]})" if code in _HINTS else ""
     return f"{code}: {message}{hint}"

@@ -1,6 +1,6 @@
-"""Addresses of buckets as in Pulumi: `s3://bucket/prefix?region=…&endpoint=…`.
+"""Parses bucket URLs as Pulumi does: `s3://bucket/prefix?region=…&endpoint=…`.
 
-The parameters are those of gocloud, which Pulumi's CLI uses, with their present and their older names.
+The parameters are those of gocloud, which Pulumi's CLI uses, under their current and former names.
 """
 
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ _RENAMED: Final = {"disableSSL": "disable_https", "s3ForcePathStyle": "use_path_
 _BOOLEANS: Final = frozenset(
     {"disable_https", "use_path_style", "anonymous", "dualstack", "fips", "accelerate", "hostname_immutable"}
 )
-_TEXTS: Final = frozenset(
+_STRINGS: Final = frozenset(
     {
         "region",
         "endpoint",
@@ -65,44 +65,44 @@ def parse(url: str) -> S3Address:
     parts = urlsplit(url)
     if parts.scheme != "s3" or not parts.hostname:
         raise BackendError(f"{url!r} has no bucket: use s3://<bucket>/<prefix>")
-    given = _parameters(parts.query, f"s3://{parts.hostname}{parts.path}")
-    https = given.get("disable_https") not in _TRUE
+    parameters = _parse_parameters(parts.query, f"s3://{parts.hostname}{parts.path}")
+    https = parameters.get("disable_https") not in _TRUE
     prefix = unquote(parts.path).strip("/")
     return S3Address(
         # Taken from netloc, because urlsplit converts hostname to lower case.
         bucket=parts.netloc.rpartition("@")[2],
         prefix=f"{prefix}/" if prefix else "",
-        region=given.get("region"),
-        endpoint=_with_scheme(given.get("endpoint"), https),
-        profile=given.get("profile"),
-        path_style=given["use_path_style"] in _TRUE if "use_path_style" in given else None,
+        region=parameters.get("region"),
+        endpoint=_with_scheme(parameters.get("endpoint"), https),
+        profile=parameters.get("profile"),
+        path_style=parameters["use_path_style"] in _TRUE if "use_path_style" in parameters else None,
         https=https,
-        anonymous=given.get("anonymous") in _TRUE,
-        dualstack=given.get("dualstack") in _TRUE,
-        fips=given.get("fips") in _TRUE,
-        accelerate=given.get("accelerate") in _TRUE,
-        request_checksums=given.get("request_checksum_calculation"),
-        response_checksums=given.get("response_checksum_validation"),
-        encryption=given.get("ssetype"),
-        kms_key=given.get("kmskeyid"),
+        anonymous=parameters.get("anonymous") in _TRUE,
+        dualstack=parameters.get("dualstack") in _TRUE,
+        fips=parameters.get("fips") in _TRUE,
+        accelerate=parameters.get("accelerate") in _TRUE,
+        request_checksums=parameters.get("request_checksum_calculation"),
+        response_checksums=parameters.get("response_checksum_validation"),
+        encryption=parameters.get("ssetype"),
+        kms_key=parameters.get("kmskeyid"),
     )
 
 
-def _parameters(query: str, place: str) -> dict[str, str]:
-    found: dict[str, str] = {}
+def _parse_parameters(query: str, url: str) -> dict[str, str]:
+    parameters: dict[str, str] = {}
     for name, value in parse_qsl(query, keep_blank_values=True):
         key = _RENAMED.get(name, name)
-        if key not in _BOOLEANS | _TEXTS:
-            allowed = ", ".join(sorted(_BOOLEANS | _TEXTS | _RENAMED.keys()))
-            raise BackendError(f"{place}: unknown query parameter {name!r}; allowed: {allowed}")
+        if key not in _BOOLEANS | _STRINGS:
+            allowed = ", ".join(sorted(_BOOLEANS | _STRINGS | _RENAMED.keys()))
+            raise BackendError(f"{url}: unknown query parameter {name!r}; allowed: {allowed}")
         if key in _BOOLEANS and value not in _TRUE | _FALSE:
             raise BackendError(
-                f"{place}: invalid value for query parameter {name!r}: {value!r} is not a boolean"
+                f"{url}: invalid value for query parameter {name!r}: {value!r} is not a boolean"
             )
         if key == "awssdk" and value.lower() not in ("v1", "v2"):
-            raise BackendError(f"{place}: invalid value for query parameter 'awssdk': {value!r}; use v2")
-        found[key] = value
-    return {key: value for key, value in found.items() if value}
+            raise BackendError(f"{url}: invalid value for query parameter 'awssdk': {value!r}; use v2")
+        parameters[key] = value
+    return {key: value for key, value in parameters.items() if value}
 
 
 def _with_scheme(endpoint: str | None, https: bool) -> str | None:

@@ -22,7 +22,7 @@ KEYS: Final = 10
 WRITERS: Final = 4
 _ATTEMPTS: Final = 4
 """Attempts of a write whose condition holds. A busy storage rejects such a write with 409."""
-_NEVER: Final = f'"{"0" * 32}"'
+_UNUSED_ETAG: Final = f'"{"0" * 32}"'
 """An ETag that no object has."""
 
 
@@ -44,20 +44,22 @@ class IfMatch(NamedTuple):
 _UNUSABLE: Final = IfMatch(there=False, gone=False)
 
 
-def if_match(s3: S3Client, bucket: str, key: str) -> IfMatch:
+def probe_if_match(s3: S3Client, bucket: str, key: str) -> IfMatch:
     """Test If-Match with a temporary object. Raises botocore's errors."""
     try:
         etag = s3.put(bucket, key, b"")
         for quoted in (True, False):
-            found = IfMatch(there=True, gone=True, quoted=quoted)
-            if _accepts(s3, bucket, key, found.format(etag)):
+            support = IfMatch(there=True, gone=True, quoted=quoted)
+            if _accepts(s3, bucket, key, support.format(etag)):
                 break
         else:
             return _UNUSABLE
-        if _takes_effect(s3, bucket, key, found.format(_NEVER), b"outdated"):
+        if _takes_effect(s3, bucket, key, support.format(_UNUSED_ETAG), b"outdated"):
             return _UNUSABLE
         s3.delete(bucket, key)
-        return found._replace(gone=not _takes_effect(s3, bucket, key, found.format(_NEVER), b"outdated"))
+        return support._replace(
+            gone=not _takes_effect(s3, bucket, key, support.format(_UNUSED_ETAG), b"outdated")
+        )
     except ClientError as error:
         if is_unsupported(error):
             return _UNUSABLE
@@ -66,7 +68,7 @@ def if_match(s3: S3Client, bucket: str, key: str) -> IfMatch:
         s3.delete(bucket, key)
 
 
-def unheeded(
+def find_broken_conditions(
     s3: S3Client,
     bucket: str,
     folder: str,
@@ -78,7 +80,7 @@ def unheeded(
     Raises botocore's errors if the storage cannot be tested.
     """
     failed = set[str]()
-    support = if_match(s3, bucket, folder + system.uuid().hex) if REPLACED in conditions else _UNUSABLE
+    support = probe_if_match(s3, bucket, folder + system.uuid().hex) if REPLACED in conditions else _UNUSABLE
     if REPLACED in conditions and not support.there:
         failed.add(REPLACED)
     with system.executor(WRITERS, "conditions") as threads:
@@ -129,5 +131,5 @@ def _accepts(s3: S3Client, bucket: str, key: str, etag: str | None) -> bool:
 
 
 def _takes_effect(s3: S3Client, bucket: str, key: str, etag: str | None, body: bytes) -> bool:
-    # The client repeats a write whose response was lost, and the storage rejects the repetition.
+    # The client retries a write whose response was lost, and the storage rejects the retry.
     return s3.replace(bucket, key, body, etag) is not None or s3.get(bucket, key) == body

@@ -1,4 +1,4 @@
-"""How often a request to S3 is sent again, and after which pauses."""
+"""The retry policy for S3 requests."""
 
 from collections.abc import Callable
 from typing import Final
@@ -11,7 +11,7 @@ from state_storage.system import REAL, System
 ATTEMPTS: Final = 4
 """Maximum number of attempts for a request. botocore waits up to some seconds between them."""
 
-RETRIES: Final = "legacy"
+RETRY_MODE: Final = "legacy"
 """botocore's retry mode without a shared quota.
 
 The mode `standard` stops all retries of the client after a few hundred. If every third request fails, an
@@ -27,19 +27,19 @@ DURABLE_SECONDS: Final = 120.0
 
 def send(request: Callable[[], object], *, durable: bool, system: System = REAL) -> None:
     """Send a request. `durable` retries it for 30 seconds while the server fails or is busy."""
-    last = system.monotonic() + DURABLE_SECONDS
+    deadline = system.monotonic() + DURABLE_SECONDS
     for delay in DURABLE_DELAYS if durable else ():
         try:
             request()
             return
         except (ClientError, HTTPClientError, Unreachable) as error:
-            if not _is_passing(error) or system.monotonic() > last:
+            if not _is_transient(error) or system.monotonic() > deadline:
                 raise
         system.sleep(delay)
     request()
 
 
-def _is_passing(error: Exception) -> bool:
+def _is_transient(error: Exception) -> bool:
     """Return whether a retry may succeed, because the server fails, is busy or cannot be reached."""
     if not isinstance(error, ClientError):
         return True

@@ -1,8 +1,8 @@
 """A stack's files: the checkpoint with its backup, and the other files of Pulumi's layout.
 
-While a stack is held, by a lock or by a claim, its holder looks up the names of its files only once: on S3
-each look-up costs as much as a write. A holder that was cut off may have lost its lock without knowing. So
-each write of a checkpoint replaces only the one that was read: the storage decides who was first.
+While a stack is held by a lock or a claim, its holder looks up its file names only once, because on S3 a
+lookup costs as much as a write. A partitioned holder may have lost its lock without knowing. Each write
+therefore replaces only the checkpoint that was read, and the storage decides who was first.
 """
 
 import contextlib
@@ -18,7 +18,14 @@ from state_storage.backend import Backend, RemoteBackend
 from state_storage.compression import EXTENSIONS, Compression
 from state_storage.errors import CheckpointRefused, StackNotFound
 from state_storage.history import History
-from state_storage.listing import CHECKPOINT, STACKS, ListedStack, Seen, checkpoint_keys, listed
+from state_storage.listing import (
+    CHECKPOINT,
+    STACKS,
+    CheckpointKeyCache,
+    ListedStack,
+    checkpoint_keys,
+    list_stacks,
+)
 from state_storage.lock_leases import Lease
 from state_storage.pages import oldest_first
 from state_storage.parallel_requests import ParallelRequests
@@ -32,7 +39,7 @@ ABSENT: Final = ""
 """The version of a stack that does not exist or has nothing deployed."""
 
 
-def version_of(data: bytes) -> str:
+def checkpoint_version(data: bytes) -> str:
     """Return the version token of a checkpoint's bytes."""
     return hashlib.sha256(data).hexdigest()[:32]
 
@@ -52,7 +59,7 @@ class StorageOptions:
     environment: Mapping[str, str] = field(default_factory=dict)
     """Environment of history entries, such as `git.head`."""
     keeps_versions: Callable[[], bool] = lambda: False
-    """Whether the storage keeps earlier checkpoints by itself: then there are neither history nor backups."""
+    """Whether the storage is versioned. If so, no history and no backups are written."""
 
 
 PULUMI_DEFAULTS: Final = StorageOptions()
@@ -60,18 +67,18 @@ PULUMI_DEFAULTS: Final = StorageOptions()
 
 
 @dataclass
-class _Held:
+class _HeldStack:
     """What is known of a stack's files while its lock is held."""
 
     lease: Lease | None = None
     look: Future[object] | None = None
-    """The look for others' locks, which is over before the first write."""
+    """The check for other locks, which completes before the first write."""
     present: Sequence[str] | None = None
     """Keys of its checkpoints, the valid one last. None if they were not looked up yet."""
     content: bytes | None = None
     """The valid checkpoint file as it was read or written last."""
     unanswered: bytes | None = None
-    """What the last write had, if it failed. It may be stored nevertheless."""
+    """The content of the last write, if it failed. It may have been stored anyway."""
     backup: Future[object] | None = None
     """The write of the checkpoint before the operation to `.bak`."""
 
@@ -102,53 +109,54 @@ class Storage:
             system=system,
         )
         self._options = options
-        self._seen = Seen(system)
+        self._key_cache = CheckpointKeyCache(system)
         self._first_read = system.lock()
-        self._checked = False
-        self._held: dict[StackRef, _Held] = {}
+        self._is_meta_checked = False
+        self._held: dict[StackRef, _HeldStack] = {}
 
     @contextlib.contextmanager
     def locked(
-        self, stack: StackRef, timeout: float = 0.0, given_up: Callable[[], bool] = lambda: False
+        self, stack: StackRef, timeout: float = 0.0, is_canceled: Callable[[], bool] = lambda: False
     ) -> Iterator[None]:
         """Hold the stack's lock. Waits at most `timeout` seconds, then raises ConcurrentUpdateError.
 
-        Raises WaitCanceled as soon as `given_up` returns True while waiting.
+        Raises WaitCanceled as soon as `is_canceled` returns True while waiting.
         """
         self._check_meta(create=True)
-        with locks.held(self.backend, stack, timeout, given_up, self.system) as lease:
-            held = self._held[stack] = _Held(lease)
+        with locks.acquire_lock(self.backend, stack, timeout, is_canceled, self.system) as lease:
+            state = self._held[stack] = _HeldStack(lease)
             try:
                 yield
             finally:
                 del self._held[stack]
-                held.wait_for_backup()
-            if held.backup:
-                held.backup.result()  # raises its error
+                state.wait_for_backup()
+            if state.backup:
+                state.backup.result()  # raises its error
 
     @contextlib.contextmanager
     def claimed(self, stack: StackRef) -> Iterator[None]:
-        """Hold the stack without a lock of its own, for a storage that decides who was first.
+        """Hold the stack without a lock, on storage that supports conditional writes.
 
-        Others' locks are respected. Who takes one reads the state after that, and may write whatever has
-        become of it since: Pulumi's CLI does, and so did this platform before 0.2.0. So a lock that is there
-        after the last write, and was not before the first one, means that this write may be undone.
-        Raises ConcurrentUpdateError for either: then decide again on the state that is there.
+        Other locks are respected. A lock holder reads the state after locking, and may then overwrite it
+        unconditionally, as Pulumi's CLI does and this platform did before 0.2.0. A lock that appears between
+        the first and the last write therefore means that the write may be undone.
+
+        Raises ConcurrentUpdateError in both cases. The caller must then decide again on the current state.
         """
         self._check_meta(create=True)
-        look = partial(locks.refuse_if_locked, self.backend, stack)
-        held = self._held[stack] = _Held(look=self._requests.begin(look))
-        if self._remote and (key := self._seen.key(stack)) and (content := self._remote.recent(key)):
-            # The state that the caller has decided on. If it has moved, the first write is refused.
-            held.present, held.content = [key], content
+        check_locks = partial(locks.raise_if_locked, self.backend, stack)
+        state = self._held[stack] = _HeldStack(look=self._requests.submit(check_locks))
+        if self._remote and (key := self._key_cache.key(stack)) and (content := self._remote.recent(key)):
+            # The state on which the caller decided. If it has changed, the first write is rejected.
+            state.present, state.content = [key], content
         try:
             yield
         finally:
             del self._held[stack]
-            held.wait_for_backup()
-        if held.backup:
-            held.backup.result()
-            look()
+            state.wait_for_backup()
+        if state.backup:
+            state.backup.result()
+            check_locks()
 
     def check(self) -> None:
         """Check with one cheap request that the backend can be read. Raises BackendError."""
@@ -169,27 +177,27 @@ class Storage:
         holder has lost its lease, so other threads pass `fresh`.
         """
         self._check_meta(create=False)
-        held = None if fresh else self._held.get(stack)
-        if held is None and (key := self._seen.key(stack)) and (data := self.backend.read(key)):
-            return compression.unpack(data, f"{self.backend.url}/{key}")
-        if held:
-            self._known(stack)
-            found, data = held.present or [], held.content
+        state = None if fresh else self._held.get(stack)
+        if state is None and (key := self._key_cache.key(stack)) and (data := self.backend.read(key)):
+            return compression.decompress(data, f"{self.backend.url}/{key}")
+        if state:
+            self._held_state(stack)
+            keys, data = state.present or [], state.content
         else:
-            found, data = self._latest(stack)
+            keys, data = self._latest(stack)
         if data is None:
             return None
-        if len(found) == 1:
-            self._note(stack, found[0])
-        return compression.unpack(data, f"{self.backend.url}/{found[-1]}")
+        if len(keys) == 1:
+            self._remember_key(stack, keys[0])
+        return compression.decompress(data, f"{self.backend.url}/{keys[-1]}")
 
     def age(self, stack: StackRef) -> float | None:
         """Return the checkpoint's age in seconds, by the storage's clock; None: there is none."""
-        found = self._known(stack).present
-        return self.backend.age(found[-1]) if found else None
+        keys = self._held_state(stack).present
+        return self.backend.age(keys[-1]) if keys else None
 
     @contextlib.contextmanager
-    def named(self, stack: StackRef) -> Iterator[None]:
+    def annotate_errors(self, stack: StackRef) -> Iterator[None]:
         """Add the stack's name and the locations of its backups to a CheckpointRefused error."""
         try:
             yield
@@ -201,54 +209,54 @@ class Storage:
             ) from error
 
     def save(self, stack: StackRef, data: bytes, *, forced: bool = True) -> None:
-        """Replace the checkpoint durably. `forced` is that of backends.
+        """Replace the checkpoint durably. `forced` is passed to the backend.
 
         After the first write under a lock, the previous checkpoint is written to `.bak`. Later writes keep
         this copy, which is more useful than a state from the middle of an operation. Raises Replaced, and
         writes nothing, if another process has written the checkpoint since it was read here.
         """
-        held = self._known(stack)
-        if held.lease:
-            held.lease.confirm()
-        if held.look:
-            held.look.result()
+        state = self._held_state(stack)
+        if state.lease:
+            state.lease.confirm()
+        if state.look:
+            state.look.result()
         key = stack.checkpoint_key + EXTENSIONS[self._options.compression]
-        if held.unanswered is not None and self.backend.read(key) == held.unanswered:
-            self._stored(stack, held, key, held.unanswered)
-        held.unanswered = packed = compression.pack(data, self._options.compression)
-        *older, newest = held.present or [key]
-        known = held.content
+        if state.unanswered is not None and self.backend.read(key) == state.unanswered:
+            self._after_write(stack, state, key, state.unanswered)
+        state.unanswered = compressed = compression.compress(data, self._options.compression)
+        *older, newest = state.present or [key]
+        expected = state.content
         if newest != key:
-            # The compression was changed. Only the file that was read tells whether the state has changed.
-            known = self.backend.read(key) if key in older else None
-            self.backend.replace(newest, packed, held.content)
-        self.backend.replace(key, packed, known, forced=forced)
-        self._stored(stack, held, key, packed)
+            # The compression has changed. Only the file that was read shows whether the state has changed.
+            expected = self.backend.read(key) if key in older else None
+            self.backend.replace(newest, compressed, state.content)
+        self.backend.replace(key, compressed, expected, forced=forced)
+        self._after_write(stack, state, key, compressed)
         if self._options.retain_checkpoints:
-            self.backend.write(f"{key}.{int(self.system.time() * 1e9)}", packed)
+            self.backend.write(f"{key}.{int(self.system.time() * 1e9)}", compressed)
 
-    def _stored(self, stack: StackRef, held: _Held, key: str, packed: bytes) -> None:
-        """Note the checkpoint that was written, and begin to back up the one before the operation."""
-        self._note(stack, key)
-        earlier = held.present or [key]
-        if not held.backup:
-            held.backup = self._requests.begin(partial(self._back_up, earlier[-1], held.content))
-        for one in earlier:
-            if one != key:
-                self.backend.delete(one)
-        held.present, held.content, held.unanswered = [key], packed, None
+    def _after_write(self, stack: StackRef, state: _HeldStack, key: str, compressed: bytes) -> None:
+        """Record the written checkpoint, and start backing up the one before the operation."""
+        self._remember_key(stack, key)
+        earlier = state.present or [key]
+        if not state.backup:
+            state.backup = self._requests.submit(partial(self._back_up, earlier[-1], state.content))
+        for old_key in earlier:
+            if old_key != key:
+                self.backend.delete(old_key)
+        state.present, state.content, state.unanswered = [key], compressed, None
 
     def _back_up(self, key: str, content: bytes | None) -> None:
         if content is not None and not self._options.keeps_versions():  # None: the stack is new
             self.backend.write(f"{key}.bak", content, durable=False)
 
-    def _note(self, stack: StackRef, key: str) -> None:
+    def _remember_key(self, stack: StackRef, key: str) -> None:
         """Remember the key of a stack's only checkpoint if looking it up costs as much as reading it."""
         if self._remote:
-            self._seen.note(stack, key)
+            self._key_cache.remember(stack, key)
 
     def record(self, stack: StackRef, entry: Mapping[str, Any], checkpoint: bytes) -> None:
-        """Add a history entry with the present checkpoint, and a backup of the checkpoint."""
+        """Add a history entry with the current checkpoint, and a backup of the checkpoint."""
         if not self._options.keeps_versions():
             self.history.record(stack, entry, checkpoint)
 
@@ -257,15 +265,15 @@ class Storage:
         matches = map(CHECKPOINT.fullmatch, self.backend.list(f"{STACKS}/{project}"))
         return sorted({match["stack"] for match in matches if match and is_name(match["stack"])})
 
-    def listed(self, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
+    def iter_stacks(self, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
         """Yield the project's stacks whose names start with `prefix` and sort after `after`, sorted by name.
 
         Requests each page of the listing only when it is needed. Remembers the checkpoints' keys for `load`.
         """
-        for one in listed(self.backend, project, prefix, after):
-            if one.key:
-                self._seen.note(StackRef(project, one.name), one.key)
-            yield one
+        for entry in list_stacks(self.backend, project, prefix, after):
+            if entry.key:
+                self._key_cache.remember(StackRef(project, entry.name), entry.key)
+            yield entry
 
     def projects(self) -> list[str]:
         """Return the names of projects that have or had stacks, sorted."""
@@ -296,48 +304,48 @@ class Storage:
         A holder without a lock passes `last_write`: a checkpoint that keeps others from writing until it is
         deleted.
         """
-        held = self._known(stack)
-        if not held.present or held.content is None:
+        state = self._held_state(stack)
+        if not state.present or state.content is None:
             return False
-        if held.look:
-            held.look.result()
+        if state.look:
+            state.look.result()
         # Storage copies and deletes without a condition. These writes fail if the checkpoint has changed.
-        self.backend.replace(held.present[-1], held.content, held.content)
-        for key in held.present:
+        self.backend.replace(state.present[-1], state.content, state.content)
+        for key in state.present:
             self.backend.copy(key, f"{key}.bak")
         if last_write:
-            packed = compression.pack(last_write, self._options.compression)
-            self.backend.replace(held.present[-1], packed, held.content)
-        for key in held.present:
+            compressed = compression.compress(last_write, self._options.compression)
+            self.backend.replace(state.present[-1], compressed, state.content)
+        for key in state.present:
             self.backend.delete(key)
-        held.present, held.content = [], None
+        state.present, state.content = [], None
         return True
 
-    def _known(self, stack: StackRef) -> _Held:
-        """Return what is known of the stack's files, after reading them if nothing is."""
-        held = self._held.get(stack) or _Held()
-        if held.present is None:
+    def _held_state(self, stack: StackRef) -> _HeldStack:
+        """Return the cached state of a stack's files, reading them first if needed."""
+        state = self._held.get(stack) or _HeldStack()
+        if state.present is None:
             latest = self._latest(stack)
             # Readers share the holder's knowledge. Only the first result counts: the holder may have decided
             # on it, and a newer one would let its conditional write replace another process's update.
             with self._first_read:
-                if held.present is None:
-                    held.content, held.present = latest[1], latest[0]
-        return held
+                if state.present is None:
+                    state.content, state.present = latest[1], latest[0]
+        return state
 
     def _latest(self, stack: StackRef) -> tuple[Sequence[str], bytes | None]:
         """Return the keys of the stack's checkpoints, and the content of the last one, which is valid."""
         if self._remote:
             return self._remote.latest(*checkpoint_keys(stack))
-        found = oldest_first(self.backend.modified(*checkpoint_keys(stack)))
-        return found, self.backend.read(found[-1]) if found else None
+        keys = oldest_first(self.backend.modified(*checkpoint_keys(stack)))
+        return keys, self.backend.read(keys[-1]) if keys else None
 
     def _check_meta(self, *, create: bool) -> None:
-        if self._checked:
+        if self._is_meta_checked:
             return
         meta = self.backend.read(_META_KEY)
         if meta is None:
-            self._refuse_legacy_layout()
+            self._reject_legacy_layout()
             if create:
                 self.backend.write(_META_KEY, _META)
         elif meta.split() != _META.split():
@@ -345,9 +353,9 @@ class Storage:
                 f"{self.backend.url}/{_META_KEY} contains {meta[:40]!r}; this engine supports only layout "
                 "'version: 1'"
             )
-        self._checked = meta is not None or create
+        self._is_meta_checked = meta is not None or create
 
-    def _refuse_legacy_layout(self) -> None:
+    def _reject_legacy_layout(self) -> None:
         legacy = [name for name in self.backend.list(STACKS) if CHECKPOINT.fullmatch(name)]
         if legacy:
             raise CheckpointRefused(

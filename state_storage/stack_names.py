@@ -23,10 +23,10 @@ class StackRef:
     name: str
 
     def __post_init__(self) -> None:
-        for what, value in (("project", self.project), ("stack", self.name)):
+        for kind, value in (("project", self.project), ("stack", self.name)):
             if not is_name(value):
                 raise StackError(
-                    f"{value!r} is not a valid {what} name; allowed: 1 to 100 letters, digits, '_', '.' "
+                    f"{value!r} is not a valid {kind} name; allowed: 1 to 100 letters, digits, '_', '.' "
                     "and '-'"
                 )
 

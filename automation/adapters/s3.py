@@ -396,7 +396,7 @@ class ConditionalWriteCheck:
         try:
             with translate_errors(f"s3://{bucket}/{folder}{DURABLE_RUNS}", ours=True):
                 prefix = f"{folder}{DURABLE_RUNS}conditions/"
-                ignored_conditions = s3_contention.unheeded(
+                ignored_conditions = s3_contention.find_broken_conditions(
                     s3, bucket, prefix, (s3_contention.CREATED,), self._system
                 )
         finally:

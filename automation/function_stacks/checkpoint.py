@@ -12,7 +12,7 @@ from automation.function_stacks.objects import name_of
 from automation.ports import Snapshot
 from components.declarations import Component, Resource
 from state_storage.errors import CheckpointRefused
-from state_storage.stack_files import version_of
+from state_storage.stack_files import checkpoint_version
 from state_storage.stack_names import StackRef
 from state_storage.system import REAL, System
 
@@ -58,7 +58,7 @@ class Checkpoint:
         resources: list[Json] = self._latest.get("resources") or []
         self._config = {key.removeprefix("kubernetes:"): text for key, text in config.items()}
         self.is_new = data is None
-        self.version = version_of(data) if data and resources else ""
+        self.version = checkpoint_version(data) if data and resources else ""
         """Changes with each write; empty: nothing is deployed."""
         self.outputs: Mapping[str, Any] = {}
         self.objects: dict[str, Json] = {}

@@ -128,7 +128,7 @@ class FunctionStacks:
 
     def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
         with translate_errors("*"):
-            for entry in self._storage.listed(self._project, prefix, after):
+            for entry in self._storage.iter_stacks(self._project, prefix, after):
                 yield StackEntry(entry.name, entry.mark)
 
     def check(self) -> None:
@@ -143,7 +143,7 @@ class FunctionStacks:
         self._objects.close()
 
     def _read(self, ref: StackRef, *, is_held: bool = False) -> Checkpoint:
-        with self._storage.named(ref):
+        with self._storage.annotate_errors(ref):
             return Checkpoint(ref, self._config, self._storage.load(ref, fresh=not is_held), self._system)
 
     def _read_for_update(self, ref: StackRef, expect: str) -> Checkpoint:
@@ -198,7 +198,7 @@ class FunctionStacks:
     def _run_exclusively(self, stack: str, change: Callable[[StackRef], str]) -> str:
         """Change a stack exclusively of other threads, replicas and tools, and return its new version."""
         ref = StackRef(self._project, stack)
-        with translate_errors(stack), self._stack_mutexes.taken(ref):
+        with translate_errors(stack), self._stack_mutexes.acquire(ref):
             for is_last_attempt in (False, True):
                 try:
                     with self._storage.claimed(ref) if self._is_ordered() else self._storage.locked(ref):

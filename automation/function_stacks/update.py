@@ -33,7 +33,7 @@ from automation.function_stacks.objects import (
     with_update_id,
 )
 from components.declarations import Program, Resource
-from state_storage.stack_files import Storage, version_of
+from state_storage.stack_files import Storage, checkpoint_version
 from state_storage.stack_names import StackRef
 from state_storage.system import System
 
@@ -279,4 +279,4 @@ class Update:
             "resourceChanges": dict(self._changes),
         }
         self._storage.record(self._stack, entry, data)
-        return version_of(data)
+        return checkpoint_version(data)

@@ -18,7 +18,7 @@ from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.record import UnreadableRecord
 from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, TaskLease
 from automation.threads import BoundedExecutor, FairSemaphore
-from state_storage.locks import birth
+from state_storage.locks import process_identity
 from tests.automation.conftest import Clock
 from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases, refused
@@ -119,7 +119,7 @@ def test_processes_end_with_a_parent_that_was_killed():
     command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
     done = subprocess.run(command, capture_output=True, check=False)
     assert done.returncode == -signal.SIGKILL
-    wait_for(lambda: birth(int(done.stdout)) is None)
+    wait_for(lambda: process_identity(int(done.stdout)) is None)
 
 
 async def test_a_periodic_task_goes_on_after_a_defect_and_tasks_that_wait_hold_up_no_others(caplog):

@@ -122,7 +122,7 @@ def test_a_folder_lists_what_is_directly_in_it(backend: Backend) -> None:
 
 def test_long_folders_are_listed_completely(backend: Backend, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also where one answer does not hold all names."""
-    monkeypatch.setattr("state_storage.s3.PAGE", 7)
+    monkeypatch.setattr("state_storage.s3.PAGE_SIZE", 7)
     names = [f"{number:02d}" for number in range(30)]
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda name: backend.write(f"long/{name}", b"", durable=False), names))

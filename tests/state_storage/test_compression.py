@@ -18,19 +18,19 @@ MAGIC: dict[Kind, bytes] = {"none": b"{", "gzip": b"\x1f\x8b", "zstd": b"\x28\xb
 def test_packing_is_undone_by_unpacking(data: bytes) -> None:
     for kind in MAGIC:
         if kind != "none" or not data.startswith((MAGIC["gzip"], MAGIC["zstd"])):
-            assert compression.unpack(compression.pack(data, kind), "x") == data
+            assert compression.decompress(compression.compress(data, kind), "x") == data
 
 
 @pytest.mark.parametrize("kind", ["gzip", "zstd"])
 @pytest.mark.parametrize("cut", [5, 20, -1])
 def test_a_damaged_file_is_refused_and_named(kind: Kind, cut: int) -> None:
-    packed = compression.pack(b'{"version":3}' * 100, kind)
+    packed = compression.compress(b'{"version":3}' * 100, kind)
 
     with pytest.raises(CheckpointRefused, match=f"place: the {kind}-compressed file is (corrupt|truncated)"):
-        compression.unpack(packed[:cut], "place")
+        compression.decompress(packed[:cut], "place")
 
 
 def test_zstd_of_other_writers_is_read() -> None:
     """Some say how much there is and some do not."""
     for writer in (zstandard.ZstdCompressor(), zstandard.ZstdCompressor(write_content_size=False)):
-        assert compression.unpack(writer.compress(b"state" * 1000), "x") == b"state" * 1000
+        assert compression.decompress(writer.compress(b"state" * 1000), "x") == b"state" * 1000

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from state_storage import folder, s3
 from state_storage.backend import open_backend
 from state_storage.folder import FileBackend
-from state_storage.listing import listed
+from state_storage.listing import list_stacks
 from state_storage.pages import Part
 from state_storage.stack_files import Storage
 from state_storage.stack_names import StackRef
@@ -48,7 +48,7 @@ def test_any_names_come_once_and_in_order(
 ) -> None:
     files = {f"{name}{end}" for name in stacks for end in (".json", ".json.bak")}
     files |= {f"{name}.json.gz" for name in packed}
-    found = [one.name for one in listed(Sorted(files, size), "p", prefix, after)]
+    found = [one.name for one in list_stacks(Sorted(files, size), "p", prefix, after)]
 
     assert found == sorted(name for name in stacks | packed if name.startswith(prefix) and name > after)
 
@@ -66,12 +66,12 @@ def test_a_mark_changes_with_the_state_and_reading_what_is_listed_costs_one_look
         backend.write(f"{FOLDER}/{name}.json", b"one")
         backend.copy(f"{FOLDER}/{name}.json", f"{FOLDER}/{name}.json.bak")
 
-    before = list(storage.listed("p"))
+    before = list(storage.iter_stacks("p"))
     assert [one.name for one in before] == NAMES
-    assert [one.name for one in storage.listed("p", "a-", "a-b-1")] == ["a-b-2", "a-c"]
+    assert [one.name for one in storage.iter_stacks("p", "a-", "a-b-1")] == ["a-b-2", "a-c"]
     known = next(one for one in before if one.key)
     backend.write(known.key, b"three")
-    after = list(storage.listed("p"))
+    after = list(storage.iter_stacks("p"))
     assert [one for one, other in zip(before, after, strict=True) if one.mark != other.mark] == [known]
 
     monkeypatch.setattr(backend, "modified", _refused)
@@ -81,7 +81,7 @@ def test_a_mark_changes_with_the_state_and_reading_what_is_listed_costs_one_look
 def test_a_state_that_has_moved_since_it_was_listed_is_found(tmp_path: Path) -> None:
     storage = Storage(FileBackend(tmp_path))
     storage.backend.write(f"{FOLDER}/a.json", b"one")
-    assert [one.name for one in storage.listed("p")] == ["a"]
+    assert [one.name for one in storage.iter_stacks("p")] == ["a"]
 
     storage.backend.delete(f"{FOLDER}/a.json")
     assert storage.load(StackRef("p", "a")) is None

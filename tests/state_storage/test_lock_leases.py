@@ -78,12 +78,12 @@ def test_the_age_is_counted_from_the_last_touch(tmp_path: Path) -> None:
 def test_a_lock_that_is_held_for_long_is_touched_until_it_is_given_back(tmp_path: Path) -> None:
     backend = Touched(tmp_path)
 
-    with locks.held(backend, STACK):
+    with locks.acquire_lock(backend, STACK):
         wait_for(lambda: backend.touches >= 3)
     touched = backend.touches
 
     assert backend.list(STACK.locks_folder) == []
-    with locks.held(FileBackend(tmp_path), STACK):
+    with locks.acquire_lock(FileBackend(tmp_path), STACK):
         assert backend.touches == touched
 
 
@@ -94,7 +94,7 @@ def test_a_lock_is_not_given_back_while_it_is_being_touched(tmp_path: Path) -> N
     over = threading.Event()
 
     def hold() -> None:
-        with locks.held(backend, STACK):
+        with locks.acquire_lock(backend, STACK):
             backend.go_on.clear()
             assert backend.going.wait(20)
         over.set()
@@ -158,7 +158,7 @@ def test_a_person_who_breaks_a_lock_stops_nobody_who_is_at_work(
 def test_the_renewing_thread_ends_with_its_lock(tmp_path: Path) -> None:
     before = set(threading.enumerate())
 
-    with locks.held(FileBackend(tmp_path), STACK):
+    with locks.acquire_lock(FileBackend(tmp_path), STACK):
         (renewing,) = (one for one in set(threading.enumerate()) - before if one.name == "engine-lease")
 
     renewing.join(5)

@@ -34,7 +34,7 @@ def test_a_held_lock_is_refused_at_once_with_its_owner(url: str) -> None:
     key = left_by_somebody(backend)
     started = time.monotonic()
 
-    with pytest.raises(ConcurrentUpdateError) as refusal, locks.held(backend, STACK):
+    with pytest.raises(ConcurrentUpdateError) as refusal, locks.acquire_lock(backend, STACK):
         raise AssertionError
 
     assert time.monotonic() - started < 5
@@ -62,7 +62,7 @@ def test_a_lock_that_is_given_back_in_time_is_taken(url: str) -> None:
         looked.set()
         return False
 
-    with locks.held(backend, STACK, timeout=30, given_up=note):
+    with locks.acquire_lock(backend, STACK, timeout=30, given_up=note):
         assert len(backend.list(STACK.locks_folder)) == 1
     helper.join()
     assert backend.list(STACK.locks_folder) == []
@@ -73,7 +73,10 @@ def test_waiting_ends_with_the_owner_when_its_time_is_over(url: str) -> None:
     left_by_somebody(backend)
     started = time.monotonic()
 
-    with pytest.raises(ConcurrentUpdateError, match="created by ann@vm"), locks.held(backend, STACK, 0.3):
+    with (
+        pytest.raises(ConcurrentUpdateError, match="created by ann@vm"),
+        locks.acquire_lock(backend, STACK, 0.3),
+    ):
         raise AssertionError
 
     assert time.monotonic() - started >= 0.3
@@ -83,10 +86,10 @@ def test_waiting_for_a_lock_ends_when_the_operation_is_cancelled(tmp_path: Path)
     backend = FileBackend(tmp_path)
     left_by_somebody(backend)
 
-    with pytest.raises(WaitCanceled), locks.held(backend, STACK, 1000, given_up=lambda: True):
+    with pytest.raises(WaitCanceled), locks.acquire_lock(backend, STACK, 1000, given_up=lambda: True):
         raise AssertionError
     turns = StackMutexes()
-    with turns.taken(STACK), pytest.raises(WaitCanceled), turns.taken(STACK, 1000, lambda: True):
+    with turns.acquire(STACK), pytest.raises(WaitCanceled), turns.acquire(STACK, 1000, lambda: True):
         raise AssertionError
 
 
@@ -96,7 +99,7 @@ def test_locks_are_given_to_one_waiting_process_after_the_other(tmp_path: Path) 
     most: list[int] = []
 
     def work(number: int) -> None:
-        with locks.held(FileBackend(tmp_path), STACK, timeout=60):
+        with locks.acquire_lock(FileBackend(tmp_path), STACK, timeout=60):
             inside.append(number)
             most.append(len(inside))
             inside.remove(number)
@@ -113,7 +116,7 @@ def test_threads_of_one_process_take_turns() -> None:
     inside: list[int] = []
 
     def work(number: int) -> int:
-        with turns.taken(STACK, timeout=60):
+        with turns.acquire(STACK, timeout=60):
             inside.append(number)
             together = len(inside)
             inside.remove(number)
@@ -145,12 +148,12 @@ def test_another_process_is_waited_for(tmp_path: Path) -> None:
         assert other.stdout.readline() == "held\n"
         with (
             pytest.raises(ConcurrentUpdateError, match=rf"\(pid {other.pid}\)"),
-            locks.held(FileBackend(tmp_path), STACK),
+            locks.acquire_lock(FileBackend(tmp_path), STACK),
         ):
             raise AssertionError
         other.stdin.write("\n")
         other.stdin.flush()
-        with locks.held(FileBackend(tmp_path), STACK, timeout=30):
+        with locks.acquire_lock(FileBackend(tmp_path), STACK, timeout=30):
             assert len(list((tmp_path / STACK.locks_folder).iterdir())) == 1
 
 
@@ -159,9 +162,9 @@ def test_a_lock_that_cannot_be_given_back_does_not_hide_why_an_operation_failed(
         def delete(self, key: str) -> None:
             raise BackendError("cannot delete")
 
-    with pytest.raises(RuntimeError, match="the reason"), locks.held(Stuck(tmp_path), STACK):
+    with pytest.raises(RuntimeError, match="the reason"), locks.acquire_lock(Stuck(tmp_path), STACK):
         raise RuntimeError("the reason")
-    with pytest.raises(BackendError, match="cannot delete"), locks.held(Stuck(tmp_path / "2"), STACK):
+    with pytest.raises(BackendError, match="cannot delete"), locks.acquire_lock(Stuck(tmp_path / "2"), STACK):
         pass
 
 
@@ -171,7 +174,7 @@ def test_cancelling_breaks_every_lock(url: str) -> None:
     left_by_somebody(backend, "2.json")
 
     assert locks.break_all(backend, STACK) == 2
-    with locks.held(backend, STACK):
+    with locks.acquire_lock(backend, STACK):
         pass
 
 
@@ -188,12 +191,15 @@ def test_a_half_written_lock_is_abandoned_after_a_minute(
 
     monkeypatch.setattr(backend, "age", lambda key: 59.0)
     assert locks.break_abandoned(backend, STACK, older_than_seconds=900) == 0
-    with pytest.raises(ConcurrentUpdateError, match="cannot read the lock owner"), locks.held(backend, STACK):
+    with (
+        pytest.raises(ConcurrentUpdateError, match="cannot read the lock owner"),
+        locks.acquire_lock(backend, STACK),
+    ):
         raise AssertionError
 
     monkeypatch.setattr(backend, "age", lambda key: 61.0)
     assert locks.break_abandoned(backend, STACK, older_than_seconds=900) == 1
-    with locks.held(backend, STACK):
+    with locks.acquire_lock(backend, STACK):
         pass
 
 
@@ -204,7 +210,7 @@ def test_attributes_that_the_cli_writes_beside_a_lock_are_no_lock(root: Path):
 
     with (
         pytest.raises(ConcurrentUpdateError, match=r"locked by 1 lock\(s\)"),
-        locks.held(backend, STACK),
+        locks.acquire_lock(backend, STACK),
     ):
         pytest.fail("it was not locked")
 

@@ -252,7 +252,7 @@ def test_a_bucket_that_failed_is_left_to_the_client_for_a_while(opened, server, 
         objects.get(CONTEXTS, "busy")
     left = left_to_the_client(objects)
     assert objects.get(CONTEXTS, "key") == b"data"
-    later = time.monotonic() + s3_client.AVOIDED_SECONDS
+    later = time.monotonic() + s3_client.FALLBACK_SECONDS
     monkeypatch.setattr(REAL, "monotonic", lambda: later)
     assert objects.get(CONTEXTS, "key") == b"data"
     assert len(left) == 1

@@ -196,7 +196,7 @@ def test_several_writers_at_once_show_which_conditions_hold(kind: str, unheeded:
     with answering(Storage(kind)) as storage:
         s3 = s3server.opened(s3server.url(f"http://127.0.0.1:{storage.server_port}", "any"))._s3
 
-        assert s3_contention.unheeded(s3, "states", "tried/") == unheeded
+        assert s3_contention.find_broken_conditions(s3, "states", "tried/") == unheeded
 
         assert not storage.objects
 
@@ -204,4 +204,4 @@ def test_several_writers_at_once_show_which_conditions_hold(kind: str, unheeded:
 def test_minio_has_one_of_several_writers_be_first(minio_server: str) -> None:
     s3 = s3server.opened(s3server.url(minio_server, "any"))._s3
 
-    assert s3_contention.unheeded(s3, "states", "tried/") == set()
+    assert s3_contention.find_broken_conditions(s3, "states", "tried/") == set()

@@ -42,7 +42,7 @@ def test_the_newest_variant_counts_and_of_equals_the_packed_one(root: Path) -> N
         ("dev.json.gz", "gzip", 5),
         ("dev.json.zst", "zstd", 3),
     ):
-        (plain.parent / name).write_bytes(compression.pack(text.encode(), "gzip"))
+        (plain.parent / name).write_bytes(compression.compress(text.encode(), "gzip"))
         os.utime(plain.parent / name, (moment, moment))
     assert storage.load(STACK) == b"plain"
 
@@ -124,7 +124,7 @@ def cut_off(we: Storage, they: Storage, stack: StackRef, written: int, *, exists
 
     key = f"{stack.checkpoint_key}{suffix}"
     backup = they.backend.read(f"{key}.bak")
-    assert [they.load(stack), backup and compression.unpack(backup, "")] == [b"their last", b"theirs"]
+    assert [they.load(stack), backup and compression.decompress(backup, "")] == [b"their last", b"theirs"]
     taken_over(we, stack, b"ours, decided anew")
     assert they.load(stack) == b"ours, decided anew"
 

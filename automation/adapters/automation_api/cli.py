@@ -41,7 +41,7 @@ from engine.state.urns import is_default_provider
 from engine.values import signatures as specials
 from engine.values.model import Secret
 from engine.values.signatures import SECRET, SIGNATURE
-from state_storage.stack_files import Storage, version_of
+from state_storage.stack_files import Storage, checkpoint_version
 from state_storage.stack_names import StackRef
 
 # Pulumi's CLI: found on the PATH, run as child processes, stopped by interrupts.
@@ -462,7 +462,7 @@ def check_version(storage: Storage, stack: StackRef, expect: str) -> None:
 def stored_version(storage: Storage, stack: StackRef) -> str:
     """Return the version of the stack's state."""
     data = storage.load(stack)
-    return ABSENT if data is None or not checkpoint.parse(data).deployed else version_of(data)
+    return ABSENT if data is None or not checkpoint.parse(data).deployed else checkpoint_version(data)
 
 
 def parse_stack_moved(diagnostics: Iterable[str]) -> StackMoved | None:

@@ -289,7 +289,7 @@ class AutomationApiEngine:
         deadline = time.monotonic() + call.options.lock_timeout
         with (
             self._running.stoppable(call.options.cancellation) as stop,
-            self._stack_mutexes.taken(call.stack, call.options.lock_timeout, lambda: stop.cancelled),
+            self._stack_mutexes.acquire(call.stack, call.options.lock_timeout, lambda: stop.cancelled),
         ):
             while True:
                 try:
@@ -312,7 +312,7 @@ class AutomationApiEngine:
     def _command(self, stack: StackRef, *args: str, what: str, salt: str | None = None) -> CommandResult:
         """Run another command of the CLI, on the stack. Raises EngineError."""
         with (
-            self._stack_mutexes.taken(stack),
+            self._stack_mutexes.acquire(stack),
             self._running.stoppable(None) as stop,
             self._home.folder(stack, {}, {}, salt) as folder,
         ):

@@ -7,7 +7,7 @@ import pytest
 
 from engine import FileBackend, StackRef
 from engine.tests.cli.conftest import SampleProject
-from state_storage.locks import held
+from state_storage.locks import acquire_lock
 
 
 def test_a_new_stack_is_selected_and_listed(dev: SampleProject) -> None:
@@ -122,7 +122,7 @@ def test_removing_nonempty_stack_requires_force(deployed: SampleProject) -> None
 
 def test_lock_is_reported_and_released_by_cancel(dev: SampleProject) -> None:
     backend = FileBackend(dev.env["PULUMI_BACKEND_URL"])
-    with held(backend, StackRef("shop", "dev")):
+    with acquire_lock(backend, StackRef("shop", "dev")):
         result = dev.run("up", "--yes", "--skip-preview")
         assert result.code == 1
         assert "the stack is currently locked by 1 lock(s)" in result.err

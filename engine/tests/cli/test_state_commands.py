@@ -7,7 +7,7 @@ import pytest
 
 from engine import FileBackend, StackRef
 from engine.tests.cli.conftest import PROGRAM, SampleProject
-from state_storage.locks import held
+from state_storage.locks import acquire_lock
 
 PREFIX = "urn:pulumi:dev::shop::fake:index:"
 FIRST, SECOND = f"{PREFIX}Group$fake:index:Thing::first", f"{PREFIX}Thing::second"
@@ -100,7 +100,7 @@ def test_requires_urn_or_all(deployed: SampleProject, command: str) -> None:
 def test_locked_state_cannot_be_edited(deployed: SampleProject) -> None:
     backend = FileBackend(deployed.env["PULUMI_BACKEND_URL"])
 
-    with held(backend, StackRef("shop", "dev")):
+    with acquire_lock(backend, StackRef("shop", "dev")):
         result = deployed.run("state", "protect", SECOND)
 
     assert result.code == 1

@@ -25,7 +25,7 @@ from engine import (
     UpdateCanceled,
 )
 from engine.tests.fake import Thing, World
-from state_storage.locks import birth
+from state_storage.locks import process_identity
 
 STACK = StackRef("proj", "dev")
 
@@ -45,7 +45,7 @@ def dead_pid() -> int:
     return process.pid
 
 
-LIVING = {"pid": os.getppid(), "processBirth": birth(os.getppid())}
+LIVING = {"pid": os.getppid(), "processBirth": process_identity(os.getppid())}
 
 
 @pytest.mark.parametrize(
